@@ -83,7 +83,8 @@ def test_strict_refuses_warnings_but_not_notes(stage: Stage, steps: str, code: i
     assert report(code, stage.endpoint, "--strict", program=PYTHON, plan={"Order": steps})["items"]
 
 
-@pytest.mark.parametrize(("steps", "code"), [(OLD["Order"], 0), ("act:Reserve:2 event:go act:Ship", 10), ("act:Reserve event:go act:Ship:2", 10)])
+@pytest.mark.parametrize(("steps", "code"), [
+    (OLD["Order"], 0), ("act:Reserve:2 event:go act:Ship", 10), ("act:Reserve event:go act:Ship:2", 10)])
 def test_an_option_refuses_changed_inputs(stage: Stage, steps: str, code: int):
     checked = report(code, stage.endpoint, "--fail-on-changed-input", program=PYTHON, plan={"Order": steps})
     assert checked["verdict"] == ("failed" if code else "passed")

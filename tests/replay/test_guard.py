@@ -24,7 +24,8 @@ needs_landlock = pytest.mark.skipif(ctypes.CDLL(None).syscall(LANDLOCK_CREATE_RU
 def without_landlock() -> None:
     """Gives this process an old kernel's answer, with a seccomp filter that returns ENOSYS for Landlock."""
     load_number, if_equal, answer = 0x20, 0x15, 0x06
-    rules = [(load_number, 0, 0, 0), (if_equal, 0, 1, LANDLOCK_CREATE_RULESET), (answer, 0, 0, 0x50026), (answer, 0, 0, 0x7FFF0000)]
+    rules = [(load_number, 0, 0, 0), (if_equal, 0, 1, LANDLOCK_CREATE_RULESET),
+             (answer, 0, 0, 0x50026), (answer, 0, 0, 0x7FFF0000)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
     prctl, no_new_privileges, set_seccomp = ctypes.CDLL(None).prctl, 38, 22
     assert prctl(no_new_privileges, *map(ctypes.c_ulong, [1, 0, 0, 0])) == 0
@@ -84,7 +85,8 @@ def test_other_services_and_files_stay_available(stage: Stage, tmp_path: Path, k
     (tmp_path / "a/file").touch()
     with socket.create_server(("127.0.0.1", 0)) as database:
         # Landlock rules for files would forbid this link.
-        program = ["sh", "-ec", f'ln {tmp_path}/a/file {tmp_path}/link; exec "$@"', "sh", *connecting_to(database.getsockname()[1])]
+        program = ["sh", "-ec", f'ln {tmp_path}/a/file {tmp_path}/link; exec "$@"', "sh",
+                   *connecting_to(database.getsockname()[1])]
         assert report(0, stage.endpoint, program=program, plan=OLD, prepare=kernel)["checked"] == 1
 
 
@@ -106,4 +108,5 @@ def test_a_hard_coded_worker_is_checked_once_the_server_is_stopped(stage: Stage,
     stage.server.prints(f"replay --save {tmp_path / 'saved'}")
     stage.server.kill()
     for kernel in None, without_landlock:
-        assert report(10, "--from", tmp_path / "saved", *listen, program=hard_coded(stage), plan=NEW, prepare=kernel)["errors"] == 1
+        assert report(10, "--from", tmp_path / "saved", *listen,
+                      program=hard_coded(stage), plan=NEW, prepare=kernel)["errors"] == 1

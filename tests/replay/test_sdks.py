@@ -113,7 +113,8 @@ class EverySdk:
         assert checked["completedChecked"] == len(done) > 25
 
     @pytest.mark.parametrize(("steps", "code"), [(f"act:Audit {ORDER}", 10), (f"{ORDER} act:Audit", 0)], ids=["first", "last"])
-    def test_a_new_step_breaks_a_supplied_completed_history_unless_it_is_last(self, filled: Filled, tmp_path: Path, steps: str, code: int):
+    def test_a_new_step_breaks_a_supplied_completed_history_unless_it_is_last(
+            self, filled: Filled, tmp_path: Path, steps: str, code: int):
         write_export(tmp_path / "order", filled.stage.export("same.done"))
         checked = report(code, "--from", tmp_path, "--strict", program=filled.program, plan={"same": steps})
         assert [(it["severity"], it["completed"]) for it in checked["items"]] == [("error", True)] * bool(code)

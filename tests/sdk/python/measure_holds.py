@@ -137,7 +137,8 @@ def hold(server: Server, count: int, rounds: int) -> list[float]:
 def roll_back(server: Server, hub: Hub, count: int) -> None:
     began = time.monotonic()
     with worker(server, raw.complete(1)) as results:
-        eventually(lambda: len(results) >= count, within=WITHIN_S, every=0.2, what=lambda: f"{count} results, not {len(results)},")
+        eventually(lambda: len(results) >= count, within=WITHIN_S, every=0.2,
+                   what=lambda: f"{count} results, not {len(results)},")
     print(f"after the good worker connected: first instance completed in {results[0] - began:.2f} s, "
           f"last in {results[-1] - began:.0f} s", flush=True)
     eventually(lambda: counts(server) == (0, 0), every=1, what=lambda: f"no holds, not {counts(server)},")

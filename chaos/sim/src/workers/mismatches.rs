@@ -1,22 +1,27 @@
 //! Responses with which an SDK reports that its code cannot run an item.
 
+use longhaul_engine::batch::{self, BatchAnswer};
+use longhaul_engine::history::failure::mentions;
 use longhaul_proto::sidecar::operation_result::ResultType;
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType as Action;
 use longhaul_proto::sidecar::{
     ActivityResponse, CompleteOrchestrationAction, EntityBatchResult, OperationResult,
-    OperationResultFailure, OrchestrationStatus, OrchestratorAction, OrchestratorResponse,
-    TaskFailureDetails,
+    OperationResultFailure, OrchestrationStatus, OrchestrationTraceContext, OrchestratorAction,
+    OrchestratorResponse, TaskFailureDetails,
 };
 
 use super::deliveries::{Delivery, Work};
 use super::handler::Call;
+
+/// Takes the place of the delivery's number in these responses, so that the recorder does not count them as accepted.
+pub(super) const SIGNATURE: &str = "code mismatch";
 
 /// Returns the response of a .NET worker that lacks the item's name. No invariant expects it to have an effect.
 pub(super) fn unknown_name(delivery: &Delivery) -> Call {
     let (item, completion_token) = (&delivery.item, delivery.token.clone());
     let failure = |error_type: &str, kind: &str, name: &str| TaskFailureDetails {
         error_type: error_type.to_owned(),
-        error_message: format!("No {kind} task named '{name}' was found."),
+        error_message: format!("No {kind} task named '{name}' was found: {SIGNATURE}"),
         ..Default::default()
     };
     match &item.work {
@@ -34,6 +39,10 @@ pub(super) fn unknown_name(delivery: &Delivery) -> Call {
                     orchestrator_action_type: Some(Action::CompleteOrchestration(fail)),
                 }],
                 completion_token,
+                orchestration_trace_context: Some(OrchestrationTraceContext {
+                    span_id: Some(SIGNATURE.to_owned()),
+                    span_start_time: None,
+                }),
                 ..Default::default()
             })
         }
@@ -59,4 +68,9 @@ pub(super) fn unknown_name(delivery: &Delivery) -> Call {
             })
         }
     }
+}
+
+/// Returns whether this is such a response to a batch.
+pub(super) fn is_in_batch(answer: &BatchAnswer) -> bool {
+    matches!(answer.results.first(), Some(batch::OperationResult::Failed(details)) if mentions(details, SIGNATURE))
 }

@@ -19,6 +19,7 @@ use longhaul_routing::claims::Encoder;
 use prost::Message;
 
 use super::deliveries::{Delivery, Item};
+use super::mismatches;
 use crate::clients::key_of;
 use crate::sabotage::Sabotage;
 use crate::trace_event::{Setback, TraceEvent};
@@ -173,6 +174,9 @@ impl CommitInterceptor for Recorder {
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let trace = OrchestrationTraceContext::decode(answer.trace.clone().unwrap_or_default());
         let signed = trace.ok().and_then(|it| it.span_id).unwrap_or_default();
+        if signed == mismatches::SIGNATURE {
+            return async move { partition.complete_turn(lease, answer).await.map(drop) }.boxed();
+        }
         let delivery = self.leased(&signed, lease.id());
         match self.world.sabotage() {
             Sabotage::TornTurn => answer.actions.truncate(1),
@@ -206,6 +210,9 @@ impl CommitInterceptor for Recorder {
                 failure.unwrap_or_default().error_message
             }
         };
+        if signed.ends_with(mismatches::SIGNATURE) {
+            return partition.complete_activity(lease, result).boxed();
+        }
         let delivery = self.leased(&signed, lease.id());
         async move {
             if self.world.sabotage() != Sabotage::LostResult {
@@ -227,7 +234,7 @@ impl CommitInterceptor for Recorder {
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let delivery = self.by_token(token).expect("every lease is recorded");
         delivery.commits.fetch_add(1, Ordering::Relaxed);
-        let has_run = answer.failure.is_none();
+        let has_run = answer.failure.is_none() && !mismatches::is_in_batch(&answer);
         async move {
             if !has_run || self.world.sabotage() != Sabotage::LostBatch {
                 self.commit(partition.complete_batch(lease, answer)).await?;

@@ -190,7 +190,8 @@ def test_a_replay_resumes_an_instance_that_stalled_under_code_that_returned_earl
     hub.worker(orchestrators=[shipment], activities=[note], filters="auto")
     eventually(lambda: hub.state("stalled").customStatus.value == '"waiting"', what="the wait for the event")
     before = len(hub.history("stalled"))
-    assert api.post("orchestrations/stalled/retry", replay=True) == {"instanceId": "stalled", "steps": 0, "parked": 0, "replay": True}
+    assert api.post("orchestrations/stalled/retry", replay=True) == {
+        "instanceId": "stalled", "steps": 0, "parked": 0, "replay": True}
     eventually(lambda: len(hub.history("stalled")) == before + 1, what="a turn that changes nothing")
 
     is_broken.set()

@@ -84,7 +84,8 @@ def test_a_retry_holds_again_unless_it_gives_up(nodes: list[Node], hub: Hub):
     api, order = Api(nodes[1], hub.name), hub.start("ship")
     are_held(nodes[1], hub, [order])
     for node in nodes:
-        assert Api(node, hub.name).post(f"orchestrations/{order}/retry") == {"instanceId": order, "steps": 0, "parked": 0, "mismatched": 1}
+        assert Api(node, hub.name).post(f"orchestrations/{order}/retry") == {
+            "instanceId": order, "steps": 0, "parked": 0, "mismatched": 1}
         are_held(node, hub, [order])
     assert "cannot be combined" in api.refused(f"orchestrations/{order}/retry", noHold=True, replay=True)
     assert "nothing is held" in rejects(nodes[2], f"instance retry healthy --no-hold -H {hub.name}")
