@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::watch::Watch;
 use crate::Config;
 
-/// The default port of Longhaul and of Microsoft's emulator, which most samples hard-code.
+/// The port of the server that commands use unless another one is selected.
 const DEFAULT_PORT: u16 = 8080;
 /// Ports that a server behind an ingress shares with payload stores, identity providers and package registries.
 const WEB_PORTS: [u16; 2] = [80, 443];
@@ -55,6 +55,11 @@ impl Server {
             host: url.host()?.trim_matches(['[', ']']).to_owned(),
             port: url.port_u16().unwrap_or(if is_tls { 443 } else { 80 }),
         })
+    }
+
+    /// Returns whether this is the address that commands use unless another one is selected. No server may be running there.
+    pub fn is_default(&self) -> bool {
+        matches!(&*self.host, "localhost" | "127.0.0.1") && self.port == DEFAULT_PORT
     }
 
     /// Returns no address if the name is unknown, in which case the program cannot reach the server either.
@@ -134,7 +139,7 @@ impl Targets {
         let is_shared =
             |port: u16| WEB_PORTS.contains(&port) || own.iter().any(|it| it.port() == port);
         let ports = servers.iter().map(|it| it.port);
-        let ports = ports.chain(local_ports).chain([DEFAULT_PORT]);
+        let ports = ports.chain(local_ports);
         let shared = servers
             .iter()
             .filter(|it| is_shared(it.port) && is_guarded(&it.port));
@@ -194,10 +199,10 @@ mod tests {
         #[rustfmt::skip]
         let cases = [
             ("http://localhost:8080", &[][..], 5000, &[][..], "port 8080"),
-            ("http://[::1]:7000", &[5000, 7100], 5000, &[], "ports 7000, 7100, 8080"),
-            ("https://node", &[], 5000, &[], "port 8080, 192.0.2.1:443"),
+            ("http://[::1]:7000", &[5000, 7100], 5000, &[], "ports 7000, 7100"),
+            ("https://node", &[], 5000, &[], "192.0.2.1:443"),
             ("http://node", &[], 5000, &[8080], "192.0.2.1:80"),
-            ("https://node", &[], 5000, &[443], "port 8080"),
+            ("https://node", &[], 5000, &[443], ""),
             ("http://node:8080", &[], 8080, &[], "192.0.2.1:8080"),
             ("http://localhost:8080", &[8080], 8080, &[], ""),
             ("http://node:7000", &[7000], 5000, &[7000, 8080], ""),
@@ -210,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_shared_port_is_guarded_only_on_the_server() {
-        let chosen = targets("https://node", &[], 5000, &[]);
+        let chosen = targets("https://node", &[8080], 5000, &[]);
         for (remote, expected) in [
             ("192.0.2.1:443", true),
             ("192.0.2.2:443", false),

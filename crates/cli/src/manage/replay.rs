@@ -240,13 +240,16 @@ impl ReplayArgs {
             .program
             .split_first()
             .expect("required unless it only saves");
+        // With --from, nothing shows that the default port belongs to a server, and the application may need it.
+        let selected = self.server();
+        let selected = selected.filter(|it| self.from.is_none() || !it.is_default());
         let check = Check::new(Config {
             program: program.clone(),
             arguments: arguments.to_vec(),
             variables: self.env.clone(),
             hub: hub.to_owned(),
             port: self.listen,
-            servers: self.server().into_iter().chain(saved_from).collect(),
+            servers: selected.into_iter().chain(saved_from).collect(),
             allowed_ports: self.allow_port.clone(),
             connect_timeout: self.connect_timeout,
             turn_timeout: self.turn_timeout,
