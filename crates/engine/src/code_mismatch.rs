@@ -12,7 +12,8 @@ use longhaul_types::{WorkKind, excerpt};
 use crate::batch::{BatchAnswer, BatchContext, OperationResult};
 use crate::history::failure::Outermost;
 use crate::history::steps::{Recorded, find_steps};
-use crate::turn::Answer;
+use crate::instance::Status;
+use crate::turn::{Action, Answer};
 
 /// Maximum lengths of an error's type and message in a [`CodeMismatch`], in characters.
 const TYPE_CHARS_MAX: usize = 200;
@@ -22,9 +23,9 @@ const MESSAGE_CHARS_MAX: usize = 600;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum MismatchKind {
-    /// The orchestrator took other steps than its history records.
+    /// The orchestrator took other steps than its history records, or ended before one of them.
     Nondeterminism = 0,
-    /// The orchestrator threw an exception at a point that it had passed before.
+    /// The orchestrator threw an exception before it reached a recorded step.
     FailedReplay = 1,
     /// The worker has no orchestrator, activity or entity with this name.
     NotRegistered = 2,
@@ -127,17 +128,25 @@ impl CodeMismatch {
     /// Returns whether [`Self::of_replay`] can find a mismatch in this response, so that reading the history is worthwhile.
     #[must_use]
     pub fn may_be_in_replay(answer: &Answer) -> bool {
-        exceptions(answer).next().is_some()
+        exceptions(answer).next().is_some() || returns(answer).next().is_some()
     }
 
-    /// Returns the mismatch if the code threw an exception while it replayed this history. SDKs give the failure the next action ID,
-    /// so that ID then belongs to a recorded step.
+    /// Returns the mismatch if the code threw an exception or returned while it replayed this history. SDKs give the ending the next
+    /// action ID, so that ID then belongs to a recorded step.
     #[must_use]
     pub fn of_replay(answer: &Answer, history: &[Bytes]) -> Option<Self> {
         let thrown = BTreeMap::from_iter(exceptions(answer));
-        let steps = find_steps(history, thrown.keys().copied());
-        let (_, failure) = thrown.iter().find(|(id, _)| steps[*id] != Recorded::No)?;
-        Some(Self::new(MismatchKind::FailedReplay, failure))
+        let steps = find_steps(history, thrown.keys().copied().chain(returns(answer)));
+        let is_recorded = |id: &i32| steps[id] != Recorded::No;
+        if let Some((_, failure)) = thrown.iter().find(|(id, _)| is_recorded(id)) {
+            return Some(Self::new(MismatchKind::FailedReplay, failure));
+        }
+        // Source: Python drops its own nondeterminism error once the code has returned.
+        returns(answer).find(is_recorded).map(|id| Self {
+            kind: MismatchKind::Nondeterminism,
+            error_type: String::new(),
+            message: format!("the orchestrator ended before it reached step {id} of its history"),
+        })
     }
 
     /// Returns the mismatch that these failure details of the activity `name` report.
@@ -228,6 +237,20 @@ fn exceptions(answer: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
     failures
         .map(|(id, details)| (id, Outermost::of(details)))
         .filter(|(_, it)| !it.stack.is_empty() && it.error_type != VERSION_MISMATCH)
+}
+
+/// Returns the IDs of the actions that complete the orchestration or continue it as new. Zero is left out, because a worker that does
+/// not number its ending sends that.
+fn returns(answer: &Answer) -> impl Iterator<Item = i32> {
+    let is_return = |action: &Action| match action {
+        Action::Complete { status, .. } => *status == Status::Completed,
+        other => matches!(other, Action::ContinueAsNew { .. }),
+    };
+    let endings = answer
+        .actions
+        .iter()
+        .filter(move |it| is_return(&it.action));
+    endings.map(|it| it.id).filter(|id| *id > 0)
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl Partition {
         (hub, lease): (HubId, LeaseId),
         classify: impl FnOnce() -> Option<CodeMismatch>,
     ) -> Result<bool, ProposeError> {
-        let Some(mismatch) = self.holds_mismatches(hub).then(classify).flatten() else {
+        let Some(mismatch) = classify().filter(|_| self.holds_mismatches(hub)) else {
             return Ok(false);
         };
         let bytes_max = self.shared.waiting_bytes_max.load(Ordering::Relaxed) / 4;

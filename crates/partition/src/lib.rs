@@ -23,9 +23,9 @@ mod computed;
 mod config;
 mod core;
 mod deletion;
+mod endings;
 mod entities;
 mod errors;
-mod failed_turns;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
 mod hosted_partition;

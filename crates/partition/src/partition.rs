@@ -388,7 +388,7 @@ impl Partition {
             self.abandon(lease.id, AbandonDelay::Backoff);
             return Ok(false);
         }
-        let Some(answer) = self.check_failure(&lease, answer)? else {
+        let Some(answer) = self.check_ending(&lease, answer)? else {
             return Ok(true);
         };
         crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);

@@ -245,7 +245,7 @@ impl HeldItems<'_> {
 /// Returns the reason with which an item is abandoned if there is no memory to hold it.
 fn explanation(mismatch: &CodeMismatch) -> String {
     format!(
-        "the deployed code cannot run it, and memory.waiting has no room for more holds: {}: {}",
-        mismatch.error_type, mismatch.message
+        "the deployed code cannot run it, and memory.waiting has no room for more holds: {}",
+        format!("{} {}", mismatch.error_type, mismatch.message).trim()
     )
 }

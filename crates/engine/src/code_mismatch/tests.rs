@@ -5,10 +5,10 @@ use longhaul_types::{ExecutionId, HubId, InstanceId};
 
 use super::MismatchKind::{FailedReplay, Nondeterminism, NotRegistered};
 use super::*;
+use crate::InstanceKey;
 use crate::history::failure::with_cause;
 use crate::history::wire::{put_bytes, put_string_value, put_text};
-use crate::turn::{Action, Decided};
-use crate::{InstanceKey, Status};
+use crate::turn::Decided;
 
 fn details(error_type: &str, message: &str, stack: &str) -> Bytes {
     let mut out = BytesMut::new();
@@ -127,6 +127,33 @@ fn an_exception_is_a_mismatch_only_at_a_recorded_step() {
         let answer = failing(id, details(error_type, "warehouse", stack));
         let mismatch = CodeMismatch::of_replay(&answer, &history(&[1, 2, 4]));
         assert_eq!(mismatch.map(|it| it.kind), kind, "{id} {error_type}");
+        assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&answer));
+    }
+}
+
+#[test]
+fn a_return_is_a_mismatch_only_at_a_recorded_step() {
+    let continues = |id| {
+        let action = Action::ContinueAsNew {
+            input: None,
+            version: None,
+            carryover: Vec::new(),
+        };
+        Decided { id, action }
+    };
+    for (action, kind) in [
+        (ending(2, Status::Completed, None), Some(Nondeterminism)),
+        (continues(2), Some(Nondeterminism)),
+        (ending(3, Status::Completed, None), None),
+        (ending(0, Status::Completed, None), None),
+        (ending(2, Status::Terminated, None), None),
+    ] {
+        let answer = Answer {
+            actions: vec![action],
+            ..Answer::default()
+        };
+        let mismatch = CodeMismatch::of_replay(&answer, &history(&[0, 1, 2]));
+        assert_eq!(mismatch.map(|it| it.kind), kind, "{answer:?}");
         assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&answer));
     }
 }

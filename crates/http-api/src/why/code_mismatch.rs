@@ -5,10 +5,12 @@ use longhaul_engine::attention::{Flag, Reason as Flagged};
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::history::failure::innermost;
 use longhaul_http_types::{self as http, Concern, Phrase, Reason, ReasonKind, phrase};
-use longhaul_types::{InstanceId, WorkKind};
+use longhaul_partition::Awaited;
+use longhaul_types::{InstanceId, Status, WorkKind};
 use longhaul_work_reports::attention;
 
 use super::steps::sentence;
+use super::work::WorkerPool;
 use super::{Facts, reason};
 use crate::render;
 
@@ -54,6 +56,16 @@ impl Facts<'_> {
         }
     }
 
+    /// Adds the held activities of an instance that has ended, which would otherwise still run. The ending stays the first reason.
+    pub(super) fn with_held_activities(&self, ending: Reason) -> Vec<Reason> {
+        let is_held = |it: &&Awaited| matches!(it, Awaited::Activity { standing: Some(status), .. } if status.mismatch.is_some());
+        let held = Vec::from_iter(self.inspection.awaited.iter().filter(is_held).cloned());
+        let severity = ending.severity;
+        let held = WorkerPool::of(self).explain_all(&held).into_iter();
+        let held = held.map(|it| Reason { severity, ..it });
+        [ending].into_iter().chain(held).collect()
+    }
+
     fn advice_for_hold(&self, kind: MismatchKind, name: &str) -> Phrase {
         let (id, hub) = (Phrase::name(self.id), Phrase::name(self.hub));
         let repair = match kind {
@@ -73,6 +85,19 @@ impl Facts<'_> {
                 id,
                 hub
             ),
+            false
+                if self
+                    .inspection
+                    .record
+                    .status
+                    .is_some_and(Status::is_terminal) =>
+            {
+                phrase!(
+                    "`longhaul instance retry {id} --no-hold --hub {hub}` lets the held work fail",
+                    id,
+                    hub
+                )
+            }
             false => phrase!(
                 "`longhaul instance retry {id} --no-hold --hub {hub}` lets the held work fail, and \
                  `longhaul instance terminate {id} --hub {hub}` ends the instance",

@@ -171,7 +171,7 @@ impl Facts<'_> {
     fn of_orchestration(&self, status: Status) -> Vec<Reason> {
         let record = &self.inspection.record;
         if status == Status::Failed {
-            return vec![self.failed()];
+            return self.with_held_activities(self.failed());
         }
         if status.is_terminal() {
             let name = Phrase::value(render::status(status).name().to_lowercase());
@@ -186,7 +186,7 @@ impl Facts<'_> {
                     because = steps::sentence(because)
                 );
             }
-            return vec![reason(ReasonKind::Ended, text)];
+            return self.with_held_activities(reason(ReasonKind::Ended, text));
         }
         let mut reasons = Vec::new();
         // A pending instance has this status until its first turn, even if it is suspended.

@@ -14,7 +14,7 @@ const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Calls `set` now, and after every change of the catalog until the node stops. The returned channel fires once the policy is current.
 ///
 /// The catalog on the disk may lack the latest changes, and a hold can be undone while a failure cannot. So all task hubs hold until
-/// the local copy has the settings of the `newest` catalog. Without a majority of the meta group, the local copy has to do.
+/// the local copy has the settings of the `newest` catalog. Without a majority of the meta group, the node uses its local copy.
 pub(crate) fn follow(
     mut catalog: watch::Receiver<Arc<Catalog>>,
     newest: impl Future<Output = Option<Arc<Catalog>>> + Send + 'static,

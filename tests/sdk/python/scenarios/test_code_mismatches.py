@@ -89,12 +89,12 @@ class Shop:
 
         worker = self.hub.new_worker(
             orchestrators=[checkout] if "no orchestrator" in changes else [checkout, order],
-            activities=[self._activity(it) for it in (*STEPS, "refund") if it != "ship" or "no activity" not in changes],
+            activities=[self.activity(it) for it in (*STEPS, "refund") if it != "ship" or "no activity" not in changes],
             entities=[] if "no entity" in changes else [Ledger], **quick_reconnect(), **options)
         worker.start()
         return worker
 
-    def _activity(self, name: str) -> Any:
+    def activity(self, name: str) -> Any:
         def run(ctx: task.ActivityContext, _) -> str:
             self.runs.append((ctx.orchestration_id, name))
             return name
@@ -171,6 +171,49 @@ def test_a_rollback_repairs_a_bad_deployment(shop: Shop, change: str):
     assert hub.completed("checkout") == RESULT
     shop.finishes(orders)
     shop.holds([])
+    shop.counts(0)
+
+
+@pytest.mark.parametrize("ending", ["returns", "continues as new"])
+def test_code_that_ends_before_a_recorded_step_is_held(shop: Shop, ending: str):
+    """The SDK reports no error for these changes."""
+    def deploy(is_bad: bool) -> Any:
+        def order(ctx: task.OrchestrationContext, _):
+            yield ctx.call_activity("reserve")
+            if not is_bad:
+                yield ctx.call_activity("charge")
+                yield ctx.call_activity("ship")
+                ctx.set_custom_status("waiting")
+                yield ctx.wait_for_external_event("receipt")
+                return RESULT
+            if ending == "returns":
+                return ctx.signal_entity(EntityInstanceId("ledger", "key"), "append")
+            return ctx.continue_as_new(None)
+        return shop.hub.worker(orchestrators=[order], activities=[shop.activity(it) for it in STEPS])
+
+    good, orders = deploy(False), [shop.hub.start("order")]
+    eventually(lambda: shop.hub.state(orders[0]).customStatus.value, what="a waiting order")
+    good.stop()
+    bad = deploy(True)
+    shop.send("receipt", orders)
+    shop.holds(orders)
+    assert "ended before it reached step" in " ".join(shop.server.prints(f"instance why {orders[0]}").split())
+    bad.stop()
+    deploy(False)
+    shop.finishes(orders)
+
+
+def test_a_finished_instance_shows_its_held_activity(shop: Shop):
+    def forgets(ctx: task.OrchestrationContext, _):
+        ctx.call_activity("ship")
+        yield ctx.call_activity("reserve")
+
+    shop.hub.worker(orchestrators=[forgets], activities=[shop.activity("reserve")])
+    instance = shop.hub.start("forgets")
+    shop.hub.completed(instance)
+    shop.counts(1)
+    assert ERRORS["no activity"] in " ".join(shop.server.prints(f"instance why {instance}").split())
+    shop.server.prints(f"instance purge {instance}")
     shop.counts(0)
 
 

@@ -149,14 +149,10 @@ pub(in super::super) async fn retry(
     let retried: Retried = api
         .post(&api.in_hub(&[kind, &named.id, "retry"]), &request)
         .await?;
-    let held = match retried.no_hold {
-        Some(true) => "held items retried, which will fail if the code still does not match",
-        _ => "held items retried",
-    };
     let counts = [
         (retried.steps, "steps retried"),
         (retried.parked, "parked items offered"),
-        (retried.mismatched.unwrap_or(0), held),
+        (retried.mismatched.unwrap_or(0), "held items retried"),
     ];
     let done = counts
         .iter()

@@ -1,4 +1,4 @@
-//! Checks a failed turn against its history, to find out whether the code failed during its replay.
+//! Checks a turn that ends its execution against the history, to find out whether the code ended during its replay.
 
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::turn::Answer;
@@ -10,7 +10,7 @@ use crate::partition::Partition;
 impl Partition {
     /// Returns the part of an answer that has to be applied; `None` if its turn is held instead. Of a turn that failed during its
     /// replay, only the failure remains, so that no step runs twice.
-    pub(crate) fn check_failure(
+    pub(crate) fn check_ending(
         &self,
         lease: &TurnLease,
         mut answer: Answer,
