@@ -101,7 +101,7 @@ fn a_code_mismatch_that_is_applied() {
         cluster::run_with_mismatches,
         0..SEEDS,
         Sabotage::AppliedMismatch,
-        &["an answer counts only for the work that it answers"],
+        &["orchestrations end as they should"],
     );
 }
 
