@@ -164,6 +164,8 @@ features! {
         "Snapshots are sent uncompressed, so replacing a node takes longer.";
     LateEvents: 8, Catalog, "keep events for the rewind of a failed instance",
         "Failed instances drop external events instead of [keeping them for a rewind](../develop/rewinding.md#events-sent-after-the-failure).";
+    RewindEndsSuspension: 8, Catalog, "end a suspension in a rewind",
+        "If an instance failed while it was being suspended, its rewind repeats a step until you suspend and resume the instance.";
     ForcedTurns: 8, Catalog, "replay an instance on request",
         "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
     SearchIndex: 8, Catalog, "index instances by name and tag",

@@ -35,7 +35,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use failures::Undone;
-use longhaul_types::{ExecutionId, limits};
+use longhaul_types::{ExecutionId, Feature, limits};
 use past::Past;
 pub use plan::{ChildFate, PlannedChild, Restart, RewindPlan, plan};
 
@@ -44,6 +44,7 @@ use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::dispatch::committed_history;
 use crate::effects::{Effect, Reply};
+use crate::history::read::open_suspensions;
 use crate::history::{Frames, History, event, frame};
 use crate::instance::{Activity, InboxMessage, ParentLink, Status};
 use crate::key::InstanceKey;
@@ -110,9 +111,13 @@ fn rewind(
     let at = context.real;
     let history = committed_history(context.tables, key)?.expect("the instance exists");
     let events = unframed(key, history)?;
-    let Some(undone) = extent.undone(&events, context.tables.partition().level) else {
+    let Some(mut undone) = extent.undone(&events, context.tables.partition().level) else {
         return Ok(Reply::Refused);
     };
+    if context.has(Feature::RewindEndsSuspension) {
+        // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
+        undone.places.extend(open_suspensions(&events));
+    }
     let events = undone.renumbering.apply(events);
     let mut past = Past::of(&events, undone.places);
     past.renumbering = undone.renumbering;

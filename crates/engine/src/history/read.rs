@@ -166,6 +166,15 @@ pub fn caller_of(event: &[u8]) -> Option<&str> {
     str::from_utf8(content(body_of(event)?, CALLER)?).ok()
 }
 
+/// Returns the indexes of the ExecutionSuspended events that no ExecutionResumed follows.
+pub(crate) fn open_suspensions(events: &[Bytes]) -> impl Iterator<Item = usize> {
+    const SUSPENDED: u32 = 21;
+    const RESUMED: u32 = 22;
+    let kinds = events.iter().map(|it| kind_of(it)).enumerate().rev();
+    let since_resumed = kinds.take_while(|(_, kind)| *kind != RESUMED);
+    since_resumed.filter_map(|(index, kind)| (kind == SUSPENDED).then_some(index))
+}
+
 /// Returns the fields that belong to an event's kind.
 pub(super) fn body_of(event: &[u8]) -> Option<&[u8]> {
     content(event, kind_of(event))

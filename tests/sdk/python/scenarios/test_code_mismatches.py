@@ -255,6 +255,21 @@ def test_a_suspension_survives_a_hold(shop: Shop):
     shop.finishes(orders)
 
 
+def test_an_instance_that_failed_while_suspended_runs_each_step_once_after_its_rewind(shop: Shop):
+    orders = shop.open_orders()
+    bad = shop.deploy("swapped steps")
+    shop.send("address", orders)
+    shop.holds(orders)
+    shop.hub.suspend(orders[0])
+    shop.server.prints(f"instance retry {orders[0]} --no-hold")
+    shop.failure(orders[0])
+    bad.stop()
+    shop.deploy()
+    shop.server.prints(f"instance rewind {orders[0]}")
+    shop.send("receipt", orders)
+    shop.finishes(orders)
+
+
 def test_ordinary_failures_and_errors_that_resemble_a_mismatch_are_not_held(shop: Shop):
     replay_error = "A previous execution called call_activity with ID=1, but the current execution doesn't have this action"
     errors = [

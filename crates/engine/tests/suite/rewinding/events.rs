@@ -255,3 +255,41 @@ fn the_blob_of_a_kept_event_survives_the_failure_and_the_rewind_but_not_a_purge(
     cluster.apply(0, Command::Purge { targets });
     assert_eq!(tombstones(&mut cluster), 2);
 }
+
+#[test]
+fn a_rewind_removes_only_a_suspension_that_has_not_ended() {
+    let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
+    cluster.answer(&turn, Answer::default());
+    let key = Cluster::key("x");
+    let suspend = || Command::Suspend {
+        key: key.clone(),
+        reason: None,
+    };
+    let resume = Command::Resume {
+        key: key.clone(),
+        reason: None,
+    };
+    for command in [suspend(), resume] {
+        cluster.apply(0, command);
+        cluster.turn("x", vec![]);
+    }
+    cluster.apply(0, suspend());
+    let turn = cluster.take("x").expect("it has a suspension");
+    end(&mut cluster, &turn, Status::Failed);
+    let suspensions = |cluster: &mut Cluster| {
+        let history = cluster.history("x");
+        let events = history.iter().map(|it| it.event_type.as_ref());
+        Vec::from_iter(events.filter_map(|it| match it? {
+            EventType::ExecutionSuspended(_) => Some("suspended"),
+            EventType::ExecutionResumed(_) => Some("resumed"),
+            _ => None,
+        }))
+    };
+    assert_eq!(
+        suspensions(&mut cluster),
+        ["suspended", "resumed", "suspended"]
+    );
+    rewind(&mut cluster, "x");
+    assert_eq!(suspensions(&mut cluster), ["suspended", "resumed"]);
+    assert_eq!(cluster.live("x").status, Status::Running);
+}

@@ -50,12 +50,16 @@ impl Model {
         let (now, execution, episode) = (self.now, self.made_up(), self.number());
         let undone = self.undone(&self.instances[id].history);
         let keeps_children = self.keeps_children();
+        let ends_suspension = self.level >= FeatureLevel::V0_5;
         let instance = self.instance(id);
         let old_history = instance.history.clone();
         let failed_children = failed_children(&instance.history, &undone.places);
         let children = waited_for(&undone.without(&instance.history));
         let old_execution = std::mem::replace(&mut instance.execution, execution);
         instance.history = undone.rest(&instance.history);
+        if ends_suspension {
+            drop_open_suspensions(&mut instance.history);
+        }
         for event in &mut instance.history {
             if let What::ExecutionStarted(started) = &mut event.what {
                 started.execution.clone_from(&instance.execution);
@@ -357,4 +361,12 @@ fn unfired(history: &[Event]) -> Vec<Timer> {
         }
     }
     timers
+}
+
+/// Removes the suspensions after the last resumption, because a rewound instance is running.
+fn drop_open_suspensions(history: &mut Vec<Event>) {
+    let is_resumption = |it: &Event| matches!(it.what, What::ExecutionResumed(_));
+    let mut rest = history.split_off(history.iter().rposition(is_resumption).unwrap_or(0));
+    rest.retain(|it| !matches!(it.what, What::ExecutionSuspended(_)));
+    history.append(&mut rest);
 }
