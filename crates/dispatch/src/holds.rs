@@ -226,7 +226,12 @@ impl Holds {
             return false;
         }
         let name = (item.key().hub, item.kind(), refusal.class.name.clone());
-        let mut class = refusal.class.held().refused_also_by(refusal.stream);
+        // Streams that have only abandoned the item, or were slow, may well be able to run it.
+        let class = match refusal.class.is_held() {
+            true => refusal.class,
+            false => refusal.class.for_all_streams(),
+        };
+        let mut class = class.held().refused_also_by(refusal.stream);
         let groups = self.groups_by_name.get(&name).map_or(0, Vec::len);
         if groups >= GROUPS_OF_NAME_MAX && self.find_group(&name, &class).is_none() {
             class = class

@@ -25,7 +25,12 @@ impl Dispatcher {
             if let Some(lease) = self.leases.set_offered(number, true)
                 && let Some(stream) = lease.stream()
             {
-                let class = lease.class.clone().also_refused_by(stream.id);
+                let class = match lease.class.clone() {
+                    // Otherwise a later hold would count this stream among those that cannot run the turn.
+                    class if class.is_held() => class.for_all_streams(),
+                    class => class,
+                };
+                let class = class.also_refused_by(stream.id);
                 let entry = Entry::at_back(lease.item.clone(), class, number, self.now);
                 self.enqueue(entry);
             }

@@ -249,6 +249,24 @@ fn an_abandoned_trial_is_offered_again_after_the_next_tick() {
 }
 
 #[test]
+fn a_stream_that_was_only_slow_gets_a_held_turn_again() {
+    for was_held in [false, true] {
+        let mut fixture = Fixture::new();
+        match was_held {
+            true => drop(fixture.hold_new("A", 1)),
+            false => fixture.create("a", "A"),
+        }
+        let [slow, bad] = [0; 2].map(|_| fixture.stream(1, None));
+        let (lease, _) = fixture.claim_turns(&slow).remove(0);
+        (0..3).for_each(|_| fixture.tick());
+        fixture.dispatcher.check_leases(2 * TICK);
+        assert_eq!(fixture.refuse_turns(&bad), 1);
+        fixture.dispatcher.note_token(lease);
+        assert_eq!(fixture.complete_turns(&slow), 1, "{was_held}");
+    }
+}
+
+#[test]
 fn items_beyond_the_memory_for_holds_count_as_abandoned() {
     let mut fixture = Fixture::new();
     (0..20).for_each(|it| fixture.create(&it.to_string(), "A"));
