@@ -82,7 +82,7 @@ pub(crate) fn bare(history: &History, reply: &Reply) -> Bare {
     };
     let asked = Step::asked(actions);
     if history.is_open() {
-        compare(history, &asked)
+        compare(history, &asked, ending_id(actions))
     } else if ending(actions).is_some() {
         Bare::Decided(None)
     } else {
@@ -144,7 +144,7 @@ pub(crate) fn exception(history: &History, reply: &Reply) -> Option<Finding> {
 /// Returns a note if the reply to the bare form has the steps of the history, but another input.
 pub(crate) fn changed_input(history: &History, reply: &Reply) -> Option<Finding> {
     let asked = Step::asked(actions(history, reply).ok()?);
-    match first_difference(history, &asked) {
+    match first_difference(history, &asked, None) {
         Some(_) => None,
         None => find_other_input(&history.steps(), &asked),
     }
@@ -198,8 +198,19 @@ fn ending(actions: &[OrchestratorAction]) -> Option<&CompleteOrchestrationAction
         .map(|(_, ending)| ending)
 }
 
-fn compare(history: &History, asked: &Steps<'_>) -> Bare {
-    if let Some(difference) = first_difference(history, asked) {
+/// Returns the ID of the action that ends the orchestration.
+fn ending_id(actions: &[OrchestratorAction]) -> Option<i32> {
+    let is_ending = |it: &&OrchestratorAction| {
+        matches!(
+            it.orchestrator_action_type,
+            Some(ActionType::CompleteOrchestration(_))
+        )
+    };
+    actions.iter().filter(is_ending).map(|it| it.id).min()
+}
+
+fn compare(history: &History, asked: &Steps<'_>, ending_id: Option<i32>) -> Bare {
+    if let Some(difference) = first_difference(history, asked, ending_id) {
         return Bare::Differs(difference);
     }
     let recorded = history.steps();
@@ -210,13 +221,21 @@ fn compare(history: &History, asked: &Steps<'_>) -> Bare {
     Bare::Undecided(Suspicion::None(found))
 }
 
-fn first_difference(history: &History, asked: &Steps<'_>) -> Option<Difference> {
+fn first_difference(
+    history: &History,
+    asked: &Steps<'_>,
+    ending_id: Option<i32>,
+) -> Option<Difference> {
     (1..)
         .zip(history.steps())
         .find_map(|(step, (id, recorded))| match asked.get(&id) {
             Some(asked) if asked.is_like(recorded) => None,
-            // SDKs withdraw the action of a timer that is cancelled.
-            None if recorded.is_timer() || !history.hides(id, recorded) => None,
+            // SDKs withdraw the action of a timer that is cancelled, but never give its ID to the ending.
+            None if (recorded.is_timer() && ending_id != Some(id))
+                || !history.hides(id, recorded) =>
+            {
+                None
+            }
             asked => Some(Difference {
                 step,
                 recorded: recorded.to_string(),

@@ -44,7 +44,7 @@ pub struct Config {
     pub hub: String,
     /// The port on loopback; any free one if `None`.
     pub port: Option<u16>,
-    /// The real servers that the program must not reach, besides those on this machine and on the default port.
+    /// The real servers that the program must not reach, besides those on this machine.
     pub servers: Vec<Server>,
     /// Ports that it may connect to nevertheless.
     pub allowed_ports: Vec<u16>,

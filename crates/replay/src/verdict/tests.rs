@@ -34,6 +34,7 @@ fn the_first_difference_is_an_error_whatever_the_sdk_makes_of_it() {
         ("skip act:A", "skip child:A", "crash", "Crashes@1"),
         ("act:A timer", "act:A act:B", "fault", "Stuck@2"),
         ("act:A child:B", "act:A end", "end", "Ends@2"),
+        ("act:A timer", "act:A end", "", "GoesWrong@2"),
         ("signal act:A", "skip signal", "silence", "Hangs@2"),
         ("act:A", "", "large", "GoesWrong@1"),
         ("act:A rewind", "act:B", "fail", "Fails@1"),
