@@ -263,7 +263,8 @@ impl Facts<'_> {
             ),
             Flagged::IgnoredEvent => (
                 &[ReasonKind::ExternalEvent],
-                "if the name is misspelled, raise the event again with the name that the code waits for",
+                "if the name is misspelled, raise the event again with the name that the code waits for; if a bad deployment \
+                 ignored it, roll back and run `longhaul instance retry` with `--replay`",
             ),
             Flagged::Deadlocked => (
                 &[ReasonKind::Limited],
