@@ -64,7 +64,7 @@ fn sixty_four_nodes() {
 #[test]
 fn sixteen_nodes_with_given_slots() {
     for (slots, empty_claims_max, frames_max) in [(1, 10.5, 66.0), (4, 1.5, 35.0)] {
-        let [costs, ..] = costs(16, Some(slots), 96, 0);
+        let [costs, ..] = costs(16, Some(slots), 96, chosen_seed().unwrap_or(0));
         println!("{slots} slots: {costs:.1?}");
         assert!(
             costs.empty_claims <= empty_claims_max && costs.forward_frames <= frames_max,

@@ -15,7 +15,7 @@ from durabletask.internal import orchestrator_service_pb2 as pb
 from durabletask.worker import VersionFailureStrategy, VersioningOptions, VersionMatchStrategy
 from support.api import Api
 from support.hub import Hub, quick_reconnect
-from support.releases import release_of, released_builds, released_program
+from support.releases import released_builds, released_program
 from support.server import Node, Server, binary, three_nodes
 from support.waiting import eventually
 
@@ -180,11 +180,10 @@ def test_a_version_has_not_drained_while_its_activities_wait_on_disk(tmp_path: P
             node.kill()
 
 
-@pytest.mark.parametrize("build", released_builds())
+@pytest.mark.parametrize("build", released_builds("53d1c635"))
 def test_no_version_has_drained_while_a_leader_cannot_count_activities(build: Path, tmp_path: Path):
+    """Only 0.4 counts instances by version, but not activities."""
     released = released_program(build, tmp_path)
-    if release_of(released) != "0.4":
-        pytest.skip("only 0.4 counts instances by version, but not activities")
     nodes = [Node(tmp_path, f"node-{number + 1}", released if number else binary()) for number in range(3)]
     try:
         for node in nodes:
@@ -203,8 +202,8 @@ def test_no_version_has_drained_while_a_leader_cannot_count_activities(build: Pa
             assert (keda_reports(nodes[0], "3.0", 5), keda_reports(nodes[0], "4.0", 5)) == ([True], [False])
             waited = nodes[0].cli("longhaul instance versions --version 2.0 --wait-drained --timeout 3s")
             assert waited.returncode == 6 and "upgrade all nodes" in waited.stderr, waited.stderr
-            refused = nodes[1].cli("longhaul instance versions --version 1.0 --wait-drained")
-            assert refused.returncode == 5 and "upgrade" in refused.stderr, refused.stderr
+            as_before = nodes[1].cli("longhaul instance versions --version 1.0 --wait-drained")
+            assert as_before.returncode == 0 and "counts only instances" in as_before.stderr, as_before.stderr
 
             # The upgrade does not have to be finalized.
             for node in nodes[1:]:

@@ -159,8 +159,12 @@ pub(in super::super) async fn retry(
         .filter(|(count, _)| *count > 0)
         .map(|(count, what)| format!("{what}: {count}"));
     let replay = (retried.replay == Some(true)).then(|| "replay requested".to_owned());
+    let outlook = match retried.no_hold {
+        Some(true) => "; the work will fail if the code still does not match",
+        _ => "",
+    };
     let table = format!(
-        "{}: {}",
+        "{}: {}{outlook}",
         one_line(&retried.instance_id),
         Vec::from_iter(done.chain(replay)).join(", ")
     );
