@@ -32,7 +32,7 @@ from support.waiting import eventually
 AT_ONCE = 500
 WITHIN_S = 900
 MIB = 1 << 20
-LOAD = "bench run hello5 --concurrency 256 --duration 5s --warmup 1s --unit-duration 0s -o json"
+LOAD = "bench run hello5 --hub default --concurrency 256 --duration 5s --warmup 1s --unit-duration 0s -o json"
 # The response of a Python worker that lacks the orchestrator.
 REFUSAL = raw.complete(1, status=raw.FAILED, failureDetails=messages.TaskFailureDetails(
     errorType="durabletask.worker.OrchestratorNotRegisteredError", errorMessage="A 'order' orchestrator was not registered.",
@@ -45,8 +45,9 @@ def worker(server: Server, action: messages.OrchestratorAction) -> Iterator[list
     accepted: list[float] = []
     with raw.open_channel(server.address) as channel:
         stub = stubs.TaskHubSidecarServiceStub(channel)
-        stream = stub.GetWorkItems(messages.GetWorkItemsRequest(maxConcurrentOrchestrationWorkItems=AT_ONCE),
-                                   metadata=(*raw.HUB, ("workerid", f"raw,{raw.guid()}")))
+        request = messages.GetWorkItemsRequest(maxConcurrentOrchestrationWorkItems=AT_ONCE)
+        request.workItemFilters.orchestrations.add(name="order")
+        stream = stub.GetWorkItems(request, metadata=(*raw.HUB, ("workerid", f"raw,{raw.guid()}")))
 
         def record(call: grpc.Future) -> None:
             if not call.cancelled() and call.exception() is None:
@@ -105,7 +106,7 @@ def resident_mib(server: Server) -> float:
 
 
 def throughputs(server: Server, rounds: int) -> list[float]:
-    """Runs `hello5` in another task hub."""
+    """Runs `hello5` in the same task hub."""
     return [json.loads(server.prints(LOAD))["orchestrations_per_s"] for _ in range(rounds)]
 
 
