@@ -206,9 +206,9 @@ fn history_only_grows(
     }
 }
 
-/// SYS-21: a rewound history is the old one without failures, the requests that failed, and the decisions of the last
-/// turn. Its ExecutionStarted has the same content. If the last timer of a retry policy is removed, later actions get
-/// lower ids.
+/// SYS-21: a rewound history is the old one without failures, the requests that failed, the decisions of the last
+/// turn, and a suspension that has not ended. Its ExecutionStarted has the same content. If the last timer of a retry
+/// policy is removed, later actions get lower ids.
 fn rewinding_removes_failures_alone(
     before: &MemTables,
     key: &InstanceKey,
@@ -220,7 +220,14 @@ fn rewinding_removes_failures_alone(
     if !rewound {
         return;
     }
-    let old_history = self::history(before, key);
+    let mut old_history = self::history(before, key);
+    if before.partition.level.has(Feature::RewindEndsSuspension) {
+        let is_resumption = |it: &HistoryEvent| kind_name(it) == "ExecutionResumed";
+        let resumed = old_history.iter().rposition(is_resumption);
+        let mut rest = old_history.split_off(resumed.unwrap_or(0));
+        rest.retain(|it| kind_name(it) != "ExecutionSuspended");
+        old_history.append(&mut rest);
+    }
     let (last, kept) = history.split_last().expect("not empty");
     assert_eq!(kind_name(last), "ExecutionRewound");
     let mut removable = vec![Vec::new()];
