@@ -60,20 +60,15 @@ fn sixty_four_nodes() {
     check(64);
 }
 
-/// With given slots, the counts differ by only a few percent between seeds, so the bounds for their mean are narrow.
+/// With given slots, the counts hardly depend on the seed, so the bounds are narrow.
 #[test]
 fn sixteen_nodes_with_given_slots() {
     for (slots, empty_claims_max, frames_max) in [(1, 10.5, 66.0), (4, 1.5, 35.0)] {
-        let runs = [0, 1, 2].map(|seed| {
-            let [costs, ..] = costs(16, Some(slots), 96, seed);
-            costs
-        });
-        println!("{slots} slots: {runs:.1?}");
-        let mean = |count: fn(&Costs) -> f64| runs.iter().map(count).sum::<f64>() / 3.0;
+        let [costs, ..] = costs(16, Some(slots), 96, chosen_seed().unwrap_or(0));
+        println!("{slots} slots: {costs:.1?}");
         assert!(
-            mean(|it| it.empty_claims) <= empty_claims_max
-                && mean(|it| it.forward_frames) <= frames_max,
-            "{slots} slots: {runs:.1?}"
+            costs.empty_claims <= empty_claims_max && costs.forward_frames <= frames_max,
+            "{slots} slots: {costs:.1?}"
         );
     }
 }
