@@ -15,7 +15,8 @@ use longhaul_types::{HubId, InstanceId};
 use crate::router::Router;
 
 impl Router {
-    /// Removes owners that have ended, or do not exist, from entities of a task hub.
+    /// Removes owners that have ended, or do not exist, from entities of a task hub. Leaves out the entities that were listed only
+    /// because of such a lock.
     pub(crate) async fn without_ended_owners(
         &self,
         hub: HubId,
@@ -31,9 +32,10 @@ impl Router {
             (owner, ended)
         });
         let ended: BTreeMap<InstanceId, bool> = join_all(ended).await.into_iter().collect();
-        for entity in &mut entities {
-            entity.locked_by.take_if(|owner| ended[&*owner]);
-        }
+        entities.retain_mut(|entity| {
+            let is_released = entity.locked_by.take_if(|owner| ended[&*owner]).is_some();
+            !is_released || entity.state.is_some() || entity.backlog > 0
+        });
         entities
     }
 

@@ -37,18 +37,27 @@ impl PartitionClient {
     pub async fn query_entities(
         &self,
         query: EntityQuery,
-        after: Option<InstanceId>,
-        limit: usize,
+        mut after: Option<InstanceId>,
+        mut limit: usize,
     ) -> Result<Vec<EntityView>, ReadError> {
-        let hub = query.hub;
-        let views = self
-            .call(QueryEntities {
-                query,
+        let mut found = Vec::new();
+        loop {
+            let call = QueryEntities {
+                query: query.clone(),
                 after,
                 limit,
-            })
-            .await?;
-        Ok(self.router.without_ended_owners(hub, views).await)
+            };
+            let page = self.call(call).await?;
+            let read = page.len();
+            after = page.last().map(|it| it.id.clone());
+            let page = self.router.without_ended_owners(query.hub, page).await;
+            // Callers take a short page for the last one, so entities that were left out are replaced.
+            limit = read - page.len();
+            found.extend(page);
+            if limit == 0 {
+                return Ok(found);
+            }
+        }
     }
 }
 

@@ -60,17 +60,20 @@ async fn changes_through_one_node_are_visible_on_all_others() {
     }
 }
 
-/// Locks an entity. The lock stays, because the next entity of the critical section never becomes free.
-async fn lock(cluster: &Cluster, entity: &str, owner: &str) {
-    let busy = "@busy@1";
-    let client = cluster.router(BYSTANDER).client(&key(busy));
+async fn signal(cluster: &Cluster, entity: &str) {
     let signal = Command::SignalEntity {
-        key: key(busy),
+        key: key(entity),
         request_id: "one".into(),
         event: Bytes::from_static(b"operation"),
         due: None,
     };
-    done(&client, signal).await;
+    done(&cluster.router(BYSTANDER).client(&key(entity)), signal).await;
+}
+
+/// Locks an entity. The lock stays, because the next entity of the critical section never becomes free.
+async fn lock(cluster: &Cluster, entity: &str, owner: &str) {
+    let busy = "@busy@1";
+    signal(cluster, busy).await;
     let section = CriticalSection {
         id: "section".into(),
         owner: key(owner).id,
@@ -104,6 +107,7 @@ async fn an_entity_is_not_seen_locked_by_an_orchestration_that_has_ended() {
         let instance = cluster.router(BYSTANDER).client(&key(owner));
         done(&instance, create(owner)).await;
         lock(&cluster, &entity, owner).await;
+        signal(&cluster, &entity).await;
         let seen = async |node| {
             let client = cluster.router(node).client(&key(&entity));
             let one = client.entity(&key(&entity), true).await.expect("read");
@@ -126,6 +130,37 @@ async fn an_entity_is_not_seen_locked_by_an_orchestration_that_has_ended() {
             assert_eq!(seen(node).await, None, "{owner} has ended");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entity_with_nothing_but_the_lock_of_an_ended_orchestration_is_not_listed() {
+    let cluster = Cluster::start().await;
+    let ids = (10..).map(|it| format!("@account@{it}"));
+    let ids = ids.filter(|it| partition_of(it) == partition_of("@account@10"));
+    let ids = Vec::from_iter(ids.take(5));
+    let router = cluster.router(BYSTANDER);
+    done(&router.client(&key("owner")), create("owner")).await;
+    for id in &ids[..3] {
+        lock(&cluster, id, "owner").await;
+    }
+    for id in &ids[3..] {
+        signal(&cluster, id).await;
+    }
+    let client = router.client(&key(&ids[0]));
+    let first_page = async || {
+        let query = EntityQuery {
+            hub: HUB,
+            id_prefix: "@account@".to_owned(),
+            modified: Span::default(),
+            transient: true,
+        };
+        let page = client.query_entities(query, None, 2).await.expect("read");
+        Vec::from_iter(page.into_iter().map(|it| it.id.to_string()))
+    };
+    assert_eq!(first_page().await, ids[..2]);
+    done(&router.client(&key("owner")), terminate("owner")).await;
+    assert_eq!(first_page().await, ids[3..]);
+    assert_eq!(client.entity(&key(&ids[0]), true).await, Ok(None));
 }
 
 #[tokio::test(start_paused = true)]
