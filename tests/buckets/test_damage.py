@@ -165,7 +165,9 @@ def test_a_store_that_is_down_for_longer_than_the_log_lasts_leaves_a_gap(rig: Ri
     with unwritable(rig.bucket_directory):
         started = [hub.start("any")]
         before = mark()
-        assert "Read-only file system" in node.wait_finding("backup-failing")["what"]
+        # A request that was under way during the mount fails with another error first.
+        until(lambda: "Read-only file system" in node.wait_finding("backup-failing")["what"],
+              lambda: f"the cause in {node.findings()}")
     node.wait_safe()
     assert len(rig.bucket.windows()) == 1
 
