@@ -36,6 +36,9 @@ pub use rpc::HubsOverRpc;
 /// How long a change of settings waits for this node's copy of the catalog.
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long a starting node waits for the cluster to confirm its copy of the catalog, and then for that copy to catch up.
+pub(crate) const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Gives access to the catalog of the cluster.
 pub(crate) trait Decisions: Send + Sync + 'static {
     /// Proposes a command, and returns its reply. An error is the reason why its outcome is unknown.

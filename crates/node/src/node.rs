@@ -26,7 +26,9 @@ use crate::component_configs::{Components, RETRY_TIMEOUT, election_wait};
 use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::gauges::{MemoryGauges, MetricLabels, NodeGauges, WorkGauges};
-use crate::hubs::{Creation, HubError, HubRegistry, hold_policy, payload_limits, task_queues};
+use crate::hubs::{
+    CONFIRMATION_TIMEOUT, Creation, HubError, HubRegistry, hold_policy, payload_limits, task_queues,
+};
 use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
@@ -179,7 +181,8 @@ impl Node {
             randomness: machine.randomness.clone(),
         });
         task_queues::follow(&catalog, partitions.task_queues());
-        let knows_holds = setup.follow_hold_policy(&meta, &catalog, &partitions);
+        let (confirm_catalog, newest) = oneshot::channel();
+        let knows_holds = setup.follow_hold_policy(&catalog, newest, &partitions);
         partitions
             .task_queues()
             .set_transport((components.limiter_transport)(&router));
@@ -203,7 +206,13 @@ impl Node {
         let following = AbortOnDropHandle::new(tokio::spawn(replicas.follow(catalog.clone())));
         let decisions = CatalogDecisions::new(meta.clone(), catalog.clone());
         let hubs = hubs(config, &member, decisions).await?;
-        task_queues::catch_up(&meta, partitions.task_queues()).await;
+        // Without a majority of the meta group, the node uses the catalog on its disk.
+        let newest = tokio::time::timeout(CONFIRMATION_TIMEOUT, meta.read()).await;
+        let newest = newest.ok().and_then(Result::ok);
+        drop(confirm_catalog.send(newest.clone()));
+        if let Some(newest) = newest {
+            task_queues::catch_up(&newest, partitions.task_queues()).await;
+        }
         drop(knows_holds.await);
         let seal = KnownSeal::new(&partitions);
         meta.refuse_by({
@@ -381,14 +390,14 @@ impl NodeSetup<'_> {
     /// Must be called before any replica starts. See [`hold_policy::follow`].
     fn follow_hold_policy(
         &self,
-        meta: &Meta,
         catalog: &watch::Receiver<Arc<Catalog>>,
+        newest: oneshot::Receiver<Option<Arc<Catalog>>>,
         partitions: &Partitions,
     ) -> oneshot::Receiver<()> {
-        let (meta, partitions) = (meta.clone(), partitions.downgrade());
+        let partitions = partitions.downgrade();
         hold_policy::follow(
             catalog.clone(),
-            async move { meta.read().await.ok() },
+            async move { newest.await.ok().flatten() },
             self.config.hubs.on_code_mismatch,
             move |policy| {
                 if let Some(partitions) = partitions.upgrade() {

@@ -1,15 +1,13 @@
 //! Tells the partitions which task hubs hold work on a code mismatch.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use longhaul_cluster::catalog::Catalog;
 use longhaul_partition::HoldPolicy;
 use longhaul_types::{Feature, OnCodeMismatch};
 use tokio::sync::{oneshot, watch};
 
-/// How long a starting node waits for the cluster to confirm its copy of the catalog.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
+use super::CONFIRMATION_TIMEOUT;
 
 /// Calls `set` now, and after every change of the catalog until the node stops. The returned channel fires once the policy is current.
 ///
@@ -27,18 +25,16 @@ pub(crate) fn follow(
     });
     let (confirm, confirmed) = oneshot::channel();
     tokio::spawn(async move {
-        let caught_up = async {
-            if let Some(newest) = newest.await {
-                let wanted = policy_in(&newest, default);
-                // A new cluster records its features a moment after it has formed.
-                let is_current = |it: &Arc<Catalog>| match has_holds(&newest) {
-                    true => has_holds(it) && policy_in(it, default) == wanted,
-                    false => has_holds(it) || default == OnCodeMismatch::Fail,
-                };
-                drop(catalog.wait_for(is_current).await);
-            }
-        };
-        drop(tokio::time::timeout(CONFIRMATION_TIMEOUT, caught_up).await);
+        if let Some(newest) = newest.await {
+            let wanted = policy_in(&newest, default);
+            // A new cluster records its features a moment after it has formed.
+            let is_current = |it: &Arc<Catalog>| match has_holds(&newest) {
+                true => has_holds(it) && policy_in(it, default) == wanted,
+                false => has_holds(it) || default == OnCodeMismatch::Fail,
+            };
+            let caught_up = async { drop(catalog.wait_for(is_current).await) };
+            drop(tokio::time::timeout(CONFIRMATION_TIMEOUT, caught_up).await);
+        }
         let mut confirm = Some(confirm);
         loop {
             let policy = policy_in(&catalog.borrow_and_update(), default);
@@ -75,6 +71,7 @@ fn policy_in(catalog: &Catalog, default: OnCodeMismatch) -> HoldPolicy {
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
+    use std::time::Duration;
 
     use longhaul_cluster::catalog::{Command, HubSetting};
     use longhaul_types::OnCodeMismatch::{Fail, Hold};
@@ -158,7 +155,7 @@ mod tests {
     async fn without_a_majority_the_local_catalog_applies() {
         let decided = Decided::new();
         decided.decide(UPGRADE).await.expect("decided");
-        let (policy, confirmed) = start(&decided, pending(), Fail);
+        let (policy, confirmed) = start(&decided, ready(None), Fail);
         confirmed.await.expect("confirmed");
         assert!(!policy.borrow().holds_any());
     }

@@ -1,19 +1,14 @@
 //! Gives the partitions the task queues in the catalog, and changes them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use longhaul_cluster::catalog::{Catalog, Command, Refusal, Reply};
-use longhaul_cluster::meta::Meta;
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::TaskQueues;
 use longhaul_types::{Feature, HubName};
 use tokio::sync::watch;
 
-use super::{HubError, HubRegistry};
-
-/// How long a start waits for the cluster to confirm the catalog.
-const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
+use super::{CONFIRMATION_TIMEOUT, HubError, HubRegistry};
 
 /// Lets `task_queues` follow the catalog until the node stops.
 pub(crate) fn follow(catalog: &watch::Receiver<Arc<Catalog>>, task_queues: &TaskQueues) {
@@ -26,16 +21,11 @@ pub(crate) fn follow(catalog: &watch::Receiver<Arc<Catalog>>, task_queues: &Task
     });
 }
 
-/// Waits until `task_queues` has all committed changes. The catalog on the disk may lack the last ones, and a node that served
-/// workers with it would ignore a limit or a pause. Without a majority of the meta group, that copy has to do.
-pub(crate) async fn catch_up(meta: &Meta, task_queues: &TaskQueues) {
+/// Waits until `task_queues` has all changes of the `newest` catalog. The catalog on the disk may lack the last ones, and a node that
+/// served workers with it would ignore a limit or a pause.
+pub(crate) async fn catch_up(newest: &Catalog, task_queues: &TaskQueues) {
     let caught_up = async {
-        for hub in meta
-            .read()
-            .await
-            .iter()
-            .flat_map(|catalog| catalog.hubs.list())
-        {
+        for hub in newest.hubs.list() {
             task_queues.wait_for(hub.id, hub.queues.revision()).await;
         }
     };
