@@ -231,13 +231,14 @@ impl Holds {
             true => refusal.class,
             false => refusal.class.for_all_streams(),
         };
-        let mut class = class.held().refused_also_by(refusal.stream);
+        let refused = |class: Class| match refusal.stream {
+            Some(stream) => class.held().also_refused_by(stream),
+            None => class.held(),
+        };
+        let mut class = refused(class);
         let groups = self.groups_by_name.get(&name).map_or(0, Vec::len);
         if groups >= GROUPS_OF_NAME_MAX && self.find_group(&name, &class).is_none() {
-            class = class
-                .for_all_streams()
-                .held()
-                .refused_also_by(refusal.stream);
+            class = refused(class.for_all_streams());
         }
         let hold = Hold {
             since: earlier.map_or(refusal.at, |it| it.since),

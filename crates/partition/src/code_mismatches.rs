@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use longhaul_dispatch::{HeldItems, LeaseId, NextMismatch};
 use longhaul_engine::InstanceKey;
@@ -100,16 +99,16 @@ impl Partition {
         self.shared.code_mismatches.policy.read().holds(hub)
     }
 
-    /// Holds a leased item if `classify` finds a mismatch in its response. Returns whether the response has to be discarded.
+    /// Holds a leased item if its response reports a `mismatch`. Returns whether the response has to be discarded.
     pub(crate) fn hold_on_mismatch(
         &self,
         (hub, lease): (HubId, LeaseId),
-        classify: impl FnOnce() -> Option<CodeMismatch>,
+        mismatch: Option<CodeMismatch>,
     ) -> Result<bool, ProposeError> {
-        let Some(mismatch) = classify().filter(|_| self.holds_mismatches(hub)) else {
+        let Some(mismatch) = mismatch.filter(|_| self.holds_mismatches(hub)) else {
             return Ok(false);
         };
-        let bytes_max = self.shared.waiting_bytes_max.load(Ordering::Relaxed) / 4;
+        let bytes_max = self.shared.waiting_limits().hold_bytes;
         // Reads the setting again under the lock, so that a change to `fail` cannot miss this item.
         let is_held = self.shared.with_dispatcher(|it| {
             self.holds_mismatches(hub) && HeldItems(it).hold(lease, mismatch, bytes_max)

@@ -24,11 +24,9 @@ impl Partition {
         };
         let history = history.filter(|it| it.execution == context.execution);
         let history = history.map(|it| it.runs).unwrap_or_default();
-        let classify = || {
-            CodeMismatch::of_turn(&context.name, &answer)
-                .or_else(|| CodeMismatch::of_replay(&answer, &history))
-        };
-        if self.hold_on_mismatch((hub, lease.id), classify)? {
+        let mismatch = CodeMismatch::of_turn(&context.name, &answer)
+            .or_else(|| CodeMismatch::of_replay(&answer, &history));
+        if self.hold_on_mismatch((hub, lease.id), mismatch)? {
             return Ok(None);
         }
         answer.drop_replayed_actions(&history);

@@ -42,8 +42,8 @@ impl Partition {
         lease: BatchLease,
         answer: BatchAnswer,
     ) -> Result<(), ProposeError> {
-        let classify = || CodeMismatch::of_batch(&lease.context, &answer);
-        if self.hold_on_mismatch((lease.context.key.hub, lease.id), classify)? {
+        let mismatch = CodeMismatch::of_batch(&lease.context, &answer);
+        if self.hold_on_mismatch((lease.context.key.hub, lease.id), mismatch)? {
             return Ok(());
         }
         let at = self.shared.now().real();

@@ -458,8 +458,8 @@ impl Partition {
     ) -> Result<(), ProposeError> {
         if let ActivityResult::Failed(details) = &result {
             let ActivityOut { key, name, .. } = &lease.activity;
-            let classify = || CodeMismatch::of_activity(name, details);
-            if self.hold_on_mismatch((key.hub, lease.guard.lease()), classify)? {
+            let mismatch = CodeMismatch::of_activity(name, details);
+            if self.hold_on_mismatch((key.hub, lease.guard.lease()), mismatch)? {
                 return Ok(());
             }
         }

@@ -123,11 +123,6 @@ impl Class {
         }
     }
 
-    /// Does the same as [`Class::also_refused_by`] if there is a stream.
-    pub(crate) fn refused_also_by(self, stream: Option<u64>) -> Self {
-        stream.into_iter().fold(self, Self::also_refused_by)
-    }
-
     /// Returns the class that the items have while they are held. It keeps its refusals.
     pub(crate) fn held(self) -> Self {
         Self {

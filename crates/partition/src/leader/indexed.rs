@@ -28,6 +28,8 @@ pub(crate) struct WaitingLimits {
     pub(crate) items: usize,
     /// See [`Config::given_back_items_min`].
     pub(crate) given_back_items_min: usize,
+    /// Bytes for the items that are held because of a code mismatch.
+    pub(crate) hold_bytes: usize,
     /// Bytes for the signs that instances need attention, and as many for timers that cannot wait on disk.
     pub(crate) spare_bytes: usize,
 }
@@ -41,6 +43,7 @@ impl WaitingLimits {
                 .min(config.window_items_max)
                 .max(1),
             given_back_items_min: config.given_back_items_min,
+            hold_bytes: bytes / 4,
             spare_bytes: bytes / 8,
         }
     }
