@@ -3,6 +3,7 @@
 import json
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
@@ -464,6 +465,55 @@ def test_holds_beyond_the_waiting_work_in_memory_are_counted_and_resume(tmp_path
             assert {hub.status(it) for it in orders} == {raw.COMPLETED}
     finally:
         server.kill()
+
+
+def test_work_beyond_the_memory_for_holds_does_not_fail_and_resumes(tmp_path: Path):
+    count = 1_500
+    server = Server(tmp_path, environment={"LONGHAUL_MEMORY__WAITING": "1MiB"}).start()
+    try:
+        with closing(Hub(server.address)) as hub:
+            shop = Shop(server, hub)
+            orders = [hub.start("order") for _ in range(count)]
+            bad = shop.deploy("no orchestrator")
+            eventually(lambda: server.metric("work_items_returned_total") >= count, within=60, every=0.1, what="refusals")
+            assert 0 < server.metric("work_items_held") < count
+            bad.stop()
+
+            def order(_context, _input) -> None:
+                pass
+
+            hub.worker(orchestrators=[order])
+            for it in orders:
+                hub.completed(it)
+    finally:
+        server.kill()
+
+
+def test_probes_are_not_held(shop: Shop):
+    shop.server.prints("queue set shipping --activities ship --timeout 1h")
+    refusal = pb.TaskFailureDetails(errorType="durabletask.worker.ActivityNotRegisteredError",
+                                    errorMessage="Activity function named 'longhaul.probe' was not registered!")
+
+    def fan_out(ctx: task.OrchestrationContext, _):
+        yield task.when_all([ctx.call_activity("ship") for _ in range(40)])
+
+    hub = shop.hub
+    hub.worker(orchestrators=[fan_out], filters="auto")
+    request = pb.GetWorkItemsRequest(
+        maxConcurrentActivityWorkItems=200, workItemFilters=pb.WorkItemFilters(activities=[pb.ActivityFilter(name="ship")]))
+    stream = hub.stub.GetWorkItems(request, metadata=hub.metadata, timeout=60)
+    hub.start("fan_out")
+    shipments = 0
+    # No activity finishes, so the worker only gets more of them if its failed probes count as free threads.
+    with ThreadPoolExecutor(5) as pool:
+        while shipments < 6:
+            item = next(stream)
+            if item.activityRequest.name == "longhaul.probe":
+                result = pb.ActivityResponse(completionToken=item.completionToken, failureDetails=refusal)
+                pool.submit(hub.stub.CompleteActivityTask, result, metadata=hub.metadata)
+            shipments += item.activityRequest.name == "ship"
+        assert shop.held() == []
+        stream.cancel()
 
 
 def test_new_leaders_hold_the_same_work_until_the_rollback(tmp_path: Path):
