@@ -46,6 +46,30 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         yield stage
 
 
+def test_a_fix_is_tried_on_failed_instances_before_their_rewind(tmp_path: Path):
+    broken = {"Order": "act:Reserve throw", "Refund": "act:Reserve act:Flaky act:Ship"}
+    fixed = {**broken, "Order": "act:Reserve act:Ship"}
+    with staged(tmp_path) as stage:
+        with stage.deployed(PYTHON, broken):
+            for name in broken:
+                stage.start(name, name)
+                assert stage.settle(name) == "Failed"
+        failed = [stage.endpoint, "-q", "status:failed"]
+
+        found = report(10, *failed, program=PYTHON, plan=broken)
+        assert [it["text"] for it in found["items"]] == ["1 of 1 failed instance of Order would fail after a rewind"]
+        assert (found["open"], found["failed"], found["failedChecked"]) == (0, 2, 2)
+        changed = report(10, *failed, program=PYTHON, plan={**fixed, "Refund": "act:Charge act:Flaky"})
+        assert [(it["name"], it["step"]) for it in changed["items"]] == [("Refund", 1)]
+        assert kinds(report(0, *failed, "--strict", "--save", tmp_path / "saved", program=PYTHON, plan=fixed)) == []
+        assert kinds(report(10, "--from", tmp_path / "saved", program=PYTHON, plan=broken)) == [("fails", 1)]
+        assert report(1, stage.endpoint, "-q", "status:running,failed", program=PYTHON, plan=broken)["failed"] == 0
+
+        with stage.deployed(PYTHON, fixed):
+            stage.api.post("orchestrations/Order/rewind")
+            until(lambda: stage.status("Order") == "Completed", "the rewound instance has completed")
+
+
 def test_the_report_names_step_cause_and_remedy(stage: Stage):
     done = replay(stage.endpoint, program=shell('echo chatter; "$@"'), plan=NEW)
     assert done.returncode == 10, done.stderr

@@ -25,6 +25,8 @@ const CONSEQUENCES_MAX: usize = 1_000;
 pub enum Source {
     /// The command has selected it from a task hub, now or for `--save`.
     TaskHub,
+    /// The command has selected it from a task hub because it has failed, to check the code before a rewind.
+    Failed,
     /// The user has put it into the directory.
     Supplied,
 }
@@ -79,6 +81,9 @@ impl Check {
         };
         let history = export.history();
         match history.state {
+            State::Ended if source == Source::Failed && export.has_failed() => {
+                self.check_failed(&export, &history).await?;
+            }
             State::Ended => self.report.ended += 1,
             State::Completed => self.check_completed(&export, &history, source).await?,
             State::Settled | State::Unsettled => {

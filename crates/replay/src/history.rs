@@ -269,7 +269,29 @@ impl fmt::Display for Orchestration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::history;
+    use crate::testing::{export, history};
+
+    #[test]
+    fn a_failed_instance_is_replayed_up_to_the_failure_of_its_step() {
+        for (words, turns) in [
+            ("act:A | done:0 failed:bug", None),
+            ("act:A | error:down act:B | done:1 failed:bug", None),
+            ("act:A | error:down failed:other", Some(1)),
+            ("act:A act:B | error:down | done:1 failed:down", Some(1)),
+            (
+                "act:A | error:down timer | act:A | error:down failed:down",
+                Some(3),
+            ),
+            (
+                "act:A | error:down act:Alert | done:1 failed:is-down",
+                Some(1),
+            ),
+        ] {
+            let export = Export::parse(&export(words)).expect("a history");
+            assert!(export.has_failed(), "{words}");
+            assert_eq!(export.turns_before_failed_step(), turns, "{words}");
+        }
+    }
 
     #[test]
     fn turns_have_only_the_events_of_their_form() {

@@ -21,6 +21,7 @@ const GROUPS_MAX: usize = 200;
 const EXAMPLES_MAX: usize = 3;
 const SUPPLIED_REMEDY: &str = "Instances that run during the deployment can break in the same way. Keep the old code as a \
      version, or replace this history once none are left.";
+const FAILED_REMEDY: &str = "Fix the code before you rewind these instances, or restart them.";
 
 /// The numbers of open instances whose histories were not read.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +56,9 @@ pub struct Report {
     /// Number of completed instances that the user has supplied, and of those that could not be checked.
     supplied: u64,
     supplied_unchecked: u64,
+    /// Number of failed instances that were selected, and of those that could not be checked.
+    failed: u64,
+    failed_unchecked: u64,
     /// Number of instances with a changed input.
     changed_inputs: u64,
     /// Whether a history has a message to an entity or another instance.
@@ -71,7 +75,7 @@ pub enum Conclusion {
     Errors,
     /// Some histories could not be checked.
     Incomplete,
-    /// There was no history of an open instance, and no supplied one of a completed instance.
+    /// There was no history of an open instance, no supplied one of a completed instance, and no selected one of a failed instance.
     NothingChecked,
     /// Instances would behave differently, which may be meant.
     Warnings,
@@ -83,6 +87,7 @@ pub enum Conclusion {
 struct Totals {
     open: u64,
     completed: u64,
+    failed: u64,
 }
 
 /// The findings of one severity.
@@ -101,6 +106,8 @@ enum Population {
     Supplied,
     /// Completed instances from the task hub.
     Sampled,
+    /// Failed instances, which are to be rewound.
+    Failed,
 }
 
 #[derive(Debug, Serialize)]
@@ -150,6 +157,12 @@ impl Group {
             {
                 SUPPLIED_REMEDY
             }
+            (Population::Failed, _)
+                if kind.severity() == Severity::Error
+                    && !matches!(kind, Kind::Hangs | Kind::NotTaken) =>
+            {
+                FAILED_REMEDY
+            }
             _ => kind.remedy(),
         }
     }
@@ -161,7 +174,7 @@ impl Report {
         match self.sections.keys().next() {
             Some(Severity::Error) => Conclusion::Errors,
             Some(Severity::Unchecked) => Conclusion::Incomplete,
-            _ if self.checked + self.supplied == 0 => Conclusion::NothingChecked,
+            _ if self.checked + self.supplied + self.failed == 0 => Conclusion::NothingChecked,
             Some(Severity::Warning) => Conclusion::Warnings,
             Some(Severity::Note) | None => Conclusion::Passed,
         }
@@ -174,8 +187,16 @@ impl Report {
 
     /// Returns the lines that say how much was checked.
     pub fn summary(&self) -> String {
-        let open = counted(self.open(), "open instance");
-        let mut text = format!("Checked {} of {open}.\n", grouped(self.checked));
+        let mut text = String::new();
+        if self.failed == 0 || self.checked > 0 {
+            let open = counted(self.open(), "open instance");
+            text += &format!("Checked {} of {open}.\n", grouped(self.checked));
+        }
+        if self.failed > 0 {
+            let checked = grouped(self.failed - self.failed_unchecked);
+            let failed = counted(self.all_failed(), "failed instance");
+            text += &format!("Checked {checked} of {failed}.\n");
+        }
         if self.supplied > 0 {
             let checked = grouped(self.supplied - self.supplied_unchecked);
             let supplied = counted(self.supplied, "completed instance");
@@ -233,7 +254,11 @@ impl Report {
             json["severity"] = json!(kind.severity());
             json["text"] = json!(self.headline(group));
             json["remedy"] = json!(group.remedy());
-            json["completed"] = json!(group.population != Population::Open);
+            json["completed"] = json!(matches!(
+                group.population,
+                Population::Supplied | Population::Sampled
+            ));
+            json["failed"] = json!(group.population == Population::Failed);
             json
         });
         json!({
@@ -246,6 +271,8 @@ impl Report {
             "notSampled": self.omitted.not_sampled,
             "completed": self.completed(),
             "completedChecked": self.supplied - self.supplied_unchecked,
+            "failed": self.all_failed(),
+            "failedChecked": self.failed - self.failed_unchecked,
             "ended": self.ended,
             "errors": self.errors(),
             "warnings": self.count(Severity::Warning),
@@ -271,7 +298,7 @@ impl Report {
         findings: Vec<Finding>,
     ) {
         let population = match source {
-            Source::TaskHub => Population::Sampled,
+            Source::TaskHub | Source::Failed => Population::Sampled,
             Source::Supplied => {
                 self.supplied += 1;
                 self.supplied_unchecked += u64::from(is_unchecked(&findings));
@@ -281,11 +308,19 @@ impl Report {
         self.add_to(population, history, findings);
     }
 
+    /// Counts a failed instance, which has at most one finding of each severity.
+    pub(crate) fn add_failed(&mut self, history: &History, findings: Vec<Finding>) {
+        self.failed += 1;
+        self.failed_unchecked += u64::from(is_unchecked(&findings));
+        self.add_to(Population::Failed, history, findings);
+    }
+
     fn add_to(&mut self, population: Population, history: &History, findings: Vec<Finding>) {
         let orchestration = &history.orchestration;
         let totals = self.totals.entry(orchestration.clone()).or_default();
         match population {
             Population::Open => totals.open += 1,
+            Population::Failed => totals.failed += 1,
             Population::Supplied | Population::Sampled => totals.completed += 1,
         }
         self.has_messages |= history.has_messages();
@@ -393,6 +428,9 @@ impl Report {
         };
         let totals = &self.totals[orchestration];
         let all = match cause.kind {
+            _ if group.population == Population::Failed => {
+                counted(totals.failed, "failed instance")
+            }
             _ if group.population != Population::Open => {
                 counted(totals.completed, "completed instance")
             }
@@ -401,12 +439,11 @@ impl Report {
         };
         let count = grouped(group.count);
         let predicate = cause.predicate();
-        let is_hypothetical = group.population == Population::Supplied
-            && (cause.kind.severity() == Severity::Error || cause.kind == Kind::GoesOn);
-        let condition = if is_hypothetical {
-            " if still open"
-        } else {
-            ""
+        let is_future = cause.kind.severity() == Severity::Error || cause.kind == Kind::GoesOn;
+        let condition = match group.population {
+            Population::Supplied if is_future => " if still open",
+            Population::Failed if is_future => " after a rewind",
+            _ => "",
         };
         format!("{count} of {all} of {orchestration} {predicate}{condition}")
     }
@@ -416,12 +453,23 @@ impl Report {
     }
 
     fn open(&self) -> u64 {
-        let omitted = self
-            .omitted
-            .not_begun()
-            .saturating_add(self.omitted.not_sampled);
-        let unchecked = self.count(Severity::Unchecked) - self.supplied_unchecked;
+        let not_sampled = self.omitted.not_sampled - self.failed_not_sampled();
+        let omitted = self.omitted.not_begun().saturating_add(not_sampled);
+        let unchecked =
+            self.count(Severity::Unchecked) - self.supplied_unchecked - self.failed_unchecked;
         omitted.saturating_add(self.checked + unchecked)
+    }
+
+    fn all_failed(&self) -> u64 {
+        self.failed.saturating_add(self.failed_not_sampled())
+    }
+
+    /// Returns the number of failed instances outside of the sample. A check selects either open or failed instances.
+    fn failed_not_sampled(&self) -> u64 {
+        match self.failed {
+            0 => 0,
+            _ => self.omitted.not_sampled,
+        }
     }
 
     fn completed(&self) -> u64 {

@@ -28,6 +28,9 @@ struct Manifest {
     /// Absent in directories from release 0.4.0.
     server: Option<Server>,
     files: u64,
+    /// Whether failed instances were selected instead of open ones.
+    #[serde(default)]
+    failed: bool,
     #[serde(flatten)]
     omitted: Omitted,
 }
@@ -96,12 +99,19 @@ impl Saving {
     ///
     /// # Errors
     /// If the manifest cannot be written.
-    pub fn finish(self, hub: &str, server: Option<Server>, omitted: Omitted) -> Result<u64, Error> {
+    pub fn finish(
+        self,
+        hub: &str,
+        server: Option<Server>,
+        source: Source,
+        omitted: Omitted,
+    ) -> Result<u64, Error> {
         let hub = hub.to_owned();
         let manifest = serde_json::to_string(&Manifest {
             hub,
             server,
             files: self.count,
+            failed: source == Source::Failed,
             omitted,
         })
         .expect("plain values");
@@ -194,7 +204,11 @@ impl Saved {
         Ok(Some(SavedFile {
             name,
             content,
-            source: saved.map_or(Source::Supplied, |_| Source::TaskHub),
+            source: match (saved, &self.manifest) {
+                (None, _) => Source::Supplied,
+                (_, Some(Manifest { failed: true, .. })) => Source::Failed,
+                _ => Source::TaskHub,
+            },
         }))
     }
 }
@@ -269,7 +283,12 @@ mod tests {
         omitted.add_not_begun(crate::testing::history("").orchestration, "later");
         assert_eq!(
             saving
-                .finish("orders", Server::at("http://node:1"), omitted.clone())
+                .finish(
+                    "orders",
+                    Server::at("http://node:1"),
+                    Source::TaskHub,
+                    omitted.clone()
+                )
                 .unwrap(),
             5
         );
@@ -324,7 +343,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut saving = Saving::begin(dir.path()).unwrap();
         saving.add("a", "1\n2\n").unwrap();
-        saving.finish("orders", None, Omitted::default()).unwrap();
+        saving
+            .finish("orders", None, Source::TaskHub, Omitted::default())
+            .unwrap();
         let file = dir.path().join("00000001-2-events-a.jsonl");
         let read_as = |text| {
             fs::write(&file, text).unwrap();

@@ -37,6 +37,10 @@ pub(crate) fn export(words: &str) -> String {
             "suspend" => json!({ "type": "ExecutionSuspended" }),
             "resume" => json!({ "type": "ExecutionResumed" }),
             "rewind" => json!({ "type": "ExecutionRewound" }),
+            "error" => json!({ "type": "TaskFailed", "failure": { "type": "E", "message": name } }),
+            "failed" => {
+                json!({ "type": "ExecutionCompleted", "status": "Failed", "failure": { "type": "E", "message": name } })
+            }
             "end" => json!({ "type": "ExecutionCompleted", "status": name }),
             "skip" => continue,
             other => panic!("{other} is no event"),

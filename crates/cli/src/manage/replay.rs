@@ -22,13 +22,11 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::typed;
 
-const NOTHING_OPEN: &str =
-    "no open instance has a history; check --hub and --query, or accept this with --allow-empty";
-
 /// Arguments of `longhaul replay`.
 #[derive(Debug, Args)]
 pub struct ReplayArgs {
-    /// Check only unfinished instances that match a filter, such as `name:Order -version:1.0`. See
+    /// Check only unfinished instances that match a filter, such as `name:Order -version:1.0`. Add
+    /// `status:failed` to check failed instances instead, before you rewind them. See
     /// <https://github.com/longhaul/longhaul/blob/main/docs/reference/filters.md>
     #[arg(short, long, value_name = "FILTER", default_value = "", hide_default_value = true,
         allow_hyphen_values = true, value_parser = selection::filter)]
@@ -140,8 +138,11 @@ impl ReplayArgs {
             }
             session.tell(said);
         }
-        let report = match self.from.as_ref().or(self.save.as_ref()) {
-            Some(dir) => self.check_saved(dir, running, session).await?,
+        let (report, source) = match self.from.as_ref().or(self.save.as_ref()) {
+            Some(dir) => (
+                self.check_saved(dir, running, session).await?,
+                Source::TaskHub,
+            ),
             None => self.check_hub(running, session).await?,
         };
         // Ends the program.
@@ -165,7 +166,8 @@ impl ReplayArgs {
                  this with --allow-empty",
             )),
             Verdict::Inconclusive => Err(Failure::failed(format!(
-                "nothing was checked: {NOTHING_OPEN}"
+                "nothing was checked: {}",
+                nothing_found(source)
             ))),
         }
     }
@@ -174,12 +176,11 @@ impl ReplayArgs {
         let api = Api::open_hub(&self.target)?;
         let histories = Histories::count(&api, self, session).await?;
         let mut saving = Saving::begin(dir)?;
+        let (source, nothing) = (histories.source, nothing_found(histories.source));
         let save = async |id: &str, export: &str| saving.add(id, export).map(|()| 0);
         let omitted = histories.read("saving", session, save).await?;
-        match saving.finish(api.hub(), self.server(), omitted)? {
-            0 if !self.allow_empty => Err(Failure::failed(format!(
-                "nothing was saved: {NOTHING_OPEN}"
-            ))),
+        match saving.finish(api.hub(), self.server(), source, omitted)? {
+            0 if !self.allow_empty => Err(Failure::failed(format!("nothing was saved: {nothing}"))),
             count => Ok(count),
         }
     }
@@ -188,16 +189,17 @@ impl ReplayArgs {
         &self,
         running: &mut Option<Check>,
         session: &mut Session<'_>,
-    ) -> Result<Report, Failure> {
+    ) -> Result<(Report, Source), Failure> {
         let api = Api::open_hub(&self.target)?;
         let histories = Histories::count(&api, self, session).await?;
         let check = running.insert(self.check(api.hub(), None, session)?);
+        let source = histories.source;
         let add = async |id: &str, export: &str| {
-            check.add(id, export, Source::TaskHub).await?;
+            check.add(id, export, source).await?;
             Ok(check.report().errors())
         };
         let omitted = histories.read("checking", session, add).await?;
-        Ok(check.finish(omitted).await?)
+        Ok((check.finish(omitted).await?, source))
     }
 
     async fn check_saved(
@@ -292,6 +294,14 @@ impl From<longhaul_replay::Error> for Failure {
     fn from(error: longhaul_replay::Error) -> Self {
         Self::failed(error.to_string())
     }
+}
+
+fn nothing_found(source: Source) -> String {
+    let what = match source {
+        Source::Failed => "no failed instance matches",
+        Source::TaskHub | Source::Supplied => "no open instance has a history",
+    };
+    format!("{what}; check --hub and --query, or accept this with --allow-empty")
 }
 
 fn timeout(text: &str) -> Result<Duration, String> {

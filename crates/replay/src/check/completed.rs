@@ -1,9 +1,10 @@
-//! Replays completed instances, which show the paths that open instances have yet to take.
+//! Replays completed instances, which show the paths that open instances have yet to take, and failed ones.
 //!
 //! | source | result |
 //! |---|---|
 //! | supplied by the user | checked like an open instance just before its last turn, and then with that turn |
 //! | sampled from the task hub | only ignored events, exceptions and changed inputs count, because harmless changes to later steps differ from the history too |
+//! | selected because it has failed | checked up to the step that failed, or to its end if its own code failed |
 
 use super::{Check, LOSSES_MAX, Source};
 use crate::Error;
@@ -21,13 +22,38 @@ impl Check {
         let findings = match (source, *self.losses_of_completed(history)) {
             (Source::Supplied, LOSSES_MAX..) => vec![Finding::new(Kind::GivenUp)],
             (Source::Supplied, _) => self.check_supplied(export, history).await?,
-            (Source::TaskHub, 0) => self.check_sampled(export, history).await?,
-            (Source::TaskHub, _) => {
+            (Source::TaskHub | Source::Failed, 0) => self.check_sampled(export, history).await?,
+            (Source::TaskHub | Source::Failed, _) => {
                 self.report.ended += 1;
                 return Ok(());
             }
         };
         self.report.add_completed(history, source, findings);
+        Ok(())
+    }
+
+    pub(super) async fn check_failed(
+        &mut self,
+        export: &Export,
+        history: &History,
+    ) -> Result<(), Error> {
+        let mut findings = match export.turns_before_failed_step() {
+            _ if *self.losses_of_completed(history) >= LOSSES_MAX => {
+                vec![Finding::new(Kind::GivenUp)]
+            }
+            // The code would only throw the step's error again.
+            Some(turns) => match export.open_after(turns) {
+                Some(earlier) => self.judge(&earlier).await?,
+                None => Vec::new(),
+            },
+            None => {
+                let last_turn = export.ending_with(export.turns());
+                self.check_supplied(export, &last_turn).await?
+            }
+        };
+        // The repaired code may well wait where the old one threw.
+        findings.retain(|it| it.cause.kind != Kind::IgnoresEvent);
+        self.report.add_failed(history, findings);
         Ok(())
     }
 

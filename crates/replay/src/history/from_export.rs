@@ -92,11 +92,41 @@ impl Export {
     /// started, as it did when the worker received the turn.
     pub(crate) fn ending_with(&self, turn: usize) -> History {
         let (past, last) = self.lines[..self.end_of(turn)].split_at(self.end_of(turn - 1));
-        let is_step = |line: &HistoryEvent| {
-            event(line.clone(), &self.instance).is_some_and(|it| Step::recorded(&it).is_some())
-        };
-        let received = last.iter().filter(|line| !is_step(line));
+        let received = last.iter().filter(|line| !self.is_step(line));
         self.history_of(past.iter().chain(received), State::Completed)
+    }
+
+    /// Returns whether the instance has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        let mut ends = self.lines.iter().rev();
+        let end = ends.find(|it| it.kind == Type::ExecutionCompleted);
+        end.is_some_and(|it| it.status.as_deref() == Some("Failed"))
+    }
+
+    /// Returns the number of turns before the failure of a step that ended the instance; `None` if it failed in its own code.
+    ///
+    /// That is a failure which no further step has followed, or else the last one that the instance's own error repeats.
+    pub(crate) fn turns_before_failed_step(&self) -> Option<usize> {
+        let is_end = |it: &&HistoryEvent| it.kind == Type::ExecutionCompleted;
+        let end = self.lines.iter().rfind(is_end)?;
+        let own = Vec::from_iter(messages(end));
+        let earlier = &self.lines[..self.end_of(self.turns() - 1)];
+        let last_step = earlier.iter().rposition(|it| self.is_step(it));
+        let failures = self.lines.iter().enumerate();
+        let failures = failures.filter(|(_, it)| it.failure.is_some() && !is_end(it));
+        let unanswered = failures.clone().find(|(index, _)| Some(*index) > last_step);
+        let repeated = failures
+            .clone()
+            .rfind(|(_, it)| messages(it).any(|error| own.iter().any(|own| own.contains(error))));
+        let (index, _) = unanswered
+            .into_iter()
+            .chain(repeated)
+            .min_by_key(|it| it.0)?;
+        Some(self.turn_ends.partition_point(|end| *end <= index))
+    }
+
+    fn is_step(&self, line: &HistoryEvent) -> bool {
+        event(line.clone(), &self.instance).is_some_and(|it| Step::recorded(&it).is_some())
     }
 
     fn end_of(&self, turns: usize) -> usize {
@@ -135,6 +165,12 @@ impl Export {
 
 fn payload(line: &HistoryEvent) -> Option<&Payload> {
     line.input.as_ref().or(line.result.as_ref())
+}
+
+/// Returns the messages of an event's failure and its causes.
+fn messages(line: &HistoryEvent) -> impl Iterator<Item = &str> {
+    let chain = std::iter::successors(line.failure.as_ref(), |it| it.inner.as_deref());
+    chain.map(|it| &*it.message).filter(|it| !it.is_empty())
 }
 
 fn state(lines: &[HistoryEvent]) -> State {

@@ -108,6 +108,9 @@ impl Report {
                 "Later steps and renamed events in {names}, because there was no completed instance to replay."
             ));
         }
+        if self.failed > 0 {
+            spots.push("Whether failed steps succeed when they run again.".to_owned());
+        }
         if self.has_messages {
             spots.push(
                 "The targets, operations and inputs of entity calls and sent events.".to_owned(),

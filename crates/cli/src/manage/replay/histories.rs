@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use longhaul_http_types::{OrchestrationRow, Orchestrations, Status, Time};
-use longhaul_replay::{Error, Omitted, Orchestration, Sample, grouped};
+use longhaul_replay::{Error, Omitted, Orchestration, Sample, Source, grouped};
 
 use super::selection::{self, quoted};
 use super::{Api, Progress, ReplayArgs};
@@ -15,6 +15,8 @@ use crate::exit_code::{Failure, FailureKind};
 use crate::session::Session;
 
 const OPEN: &str = "status:pending,running,suspended";
+/// The term that selects failed instances instead of open ones.
+const FAILED: &str = "status:failed";
 const PAGE_MAX: usize = 500;
 /// Number of histories that are requested at a time.
 const READS_MAX: usize = 4;
@@ -26,10 +28,11 @@ const COMPLETED_PAGES_MAX: usize = 20;
 /// Number of retries of a request that finds no node or leader, so that a long check outlasts an election.
 const RETRIES_MAX: usize = 10;
 
-/// The counted open instances of a task hub.
+/// The counted instances of a task hub, which are either open or failed.
 pub(super) struct Histories<'a> {
     api: &'a Api,
     filter: String,
+    pub(super) source: Source,
     zone: String,
     retry_pause: Duration,
     count: u64,
@@ -48,6 +51,7 @@ impl<'a> Histories<'a> {
         let mut this = Self {
             api,
             filter: format!("{OPEN} {}", args.query),
+            source: Source::TaskHub,
             zone: session.clock().zone_parameter(),
             retry_pause: session.look_interval,
             count: 0,
@@ -56,6 +60,14 @@ impl<'a> Histories<'a> {
         };
         let (mut progress, mut counts) = (Progress::default(), BTreeMap::new());
         let mut page = this.page(&this.filter, "-created", PAGE_MAX, "").await?;
+        if page
+            .terms
+            .iter()
+            .any(|it| it.text.eq_ignore_ascii_case(FAILED))
+        {
+            (this.filter, this.source) = (args.query.clone(), Source::Failed);
+            page = this.page(&this.filter, "-created", PAGE_MAX, "").await?;
+        }
         if let Some(warnings) = selection::warnings(&page.terms) {
             session.tell(warnings);
         }
@@ -71,7 +83,7 @@ impl<'a> Histories<'a> {
                 session.tell_share(
                     0,
                     1,
-                    format!("counting open instances: {}", grouped(this.count)),
+                    format!("counting {}: {}", this.what(), grouped(this.count)),
                 );
             }
             page = this
@@ -107,7 +119,7 @@ impl<'a> Histories<'a> {
             for rows in page.items.chunks(READS_MAX) {
                 progress.tell(
                     session,
-                    &format!("{doing} open instances"),
+                    &format!("{doing} {}", self.what()),
                     done - omitted.not_sampled,
                     self.count - left_out,
                 );
@@ -137,6 +149,13 @@ impl<'a> Histories<'a> {
             }
         }
         Ok(omitted)
+    }
+
+    fn what(&self) -> &'static str {
+        match self.source {
+            Source::Failed => "failed instances",
+            Source::TaskHub | Source::Supplied => "open instances",
+        }
     }
 
     /// Returns whether the history of an open instance is read, and counts it if not.
@@ -191,7 +210,12 @@ impl<'a> Histories<'a> {
         };
         if failure.kind == FailureKind::NotFound {
             // The list must agree, because an instance that is skipped by mistake could hide an error.
-            let filter = format!("{OPEN} id:{}", quoted(id));
+            let statuses = if self.source == Source::Failed {
+                FAILED
+            } else {
+                OPEN
+            };
+            let filter = format!("{statuses} id:{}", quoted(id));
             let listed = self.page(&filter, "created", 1, "").await?.items;
             if listed.iter().all(|it| it.created_at != row.created_at) {
                 return Ok(None);
