@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use longhaul_http_types::{AgentMessage, Payload, Tokens, ToolCall};
+use longhaul_http_types::{AGENT_PREFIX, AgentMessage, Payload, Tokens, ToolCall};
 use serde_json::{Value, json};
 
 use crate::render::{self, Cut};
@@ -14,8 +14,21 @@ use crate::render::{self, Cut};
 pub(crate) const RUN: &str = "run";
 
 /// Returns the input of [`RUN`] for a message of a user.
+///
+/// Source: Python's `RunRequest` reads `message` and `role`, and that of .NET reads `messages`. Each ignores the other's fields.
 pub(crate) fn request(text: &str, correlation_id: &str) -> String {
-    json!({ "message": text, "role": "user", "correlationId": correlation_id }).to_string()
+    let messages = json!([{ "role": "user", "contents": [{ "$type": "text", "text": text }] }]);
+    json!({ "message": text, "role": "user", "messages": messages, "correlationId": correlation_id })
+        .to_string()
+}
+
+/// Returns the name of the agent whose entities have this name.
+///
+/// Source: the entities are named `dafx-NAME`, or `dafx-v2-NAME` in the deployment mode `two_phase`.
+pub(crate) fn name(entity: &str) -> &str {
+    let name = entity.strip_prefix(AGENT_PREFIX).unwrap_or(entity);
+    name.strip_prefix("-v2-")
+        .unwrap_or_else(|| name.trim_start_matches('-'))
 }
 
 /// Returns the messages in a state, the oldest first; `None` if it is not a conversation.
@@ -160,6 +173,24 @@ mod tests {
 
     fn said(role: &str, content: &Value) -> Value {
         json!({ "role": role, "contents": [content] })
+    }
+
+    #[test]
+    fn a_request_has_the_fields_of_python_and_of_dotnet() {
+        let text = request("Hello", "c");
+        let request: Value = serde_json::from_str(&text).expect("JSON");
+        assert_eq!(request["message"], "Hello");
+        let content = json!({ "$type": "text", "text": "Hello" });
+        assert_eq!(request["messages"], json!([said("user", &content)]));
+        // .NET requires the type to be the first field of its object.
+        assert!(text.contains(r#"[{"$type":"#), "{text}");
+    }
+
+    #[test]
+    fn the_name_of_an_agent_has_no_prefix() {
+        for entity in ["dafx-helper", "dafx-v2-helper", "dafxhelper"] {
+            assert_eq!(name(entity), "helper");
+        }
     }
 
     #[test]

@@ -34,6 +34,9 @@ pub struct AgentSession {
     pub tokens: Tokens,
     /// Beginning of the most recent message text.
     pub last_text: Option<String>,
+    /// `true` if the worker keeps the state in its store for large payloads, which the server cannot
+    /// read. The session then has no messages, its counts are 0, and `size` is that of the reference.
+    pub external: Option<bool>,
 }
 
 /// Token usage.

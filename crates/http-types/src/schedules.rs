@@ -44,6 +44,10 @@ pub struct Schedule {
     /// The most recent runs that still exist, newest first. Lists include them only on request, and
     /// then only scheduled runs.
     pub runs: Option<Vec<OrchestrationRow>>,
+    /// `true` if the worker keeps the schedule in its store for large payloads, which the server cannot
+    /// read. Only the IDs and `modifiedAt` are known then: the status is `Uninitialized`, the
+    /// orchestration is empty, and the interval is 0.
+    pub external: Option<bool>,
 }
 
 /// Schedule settings. In an update, omitted settings are unchanged; the SDKs cannot remove a

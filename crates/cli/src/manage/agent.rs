@@ -16,6 +16,9 @@ use crate::text::{bytes, cut, one_line, or_dash};
 /// Maximum length of the arguments and of the result of a tool in a transcript, in characters.
 const TOOL_CHARS_MAX: usize = 120;
 
+const EXTERNAL: &str =
+    "This conversation is in the worker's large payload store, which Longhaul cannot read.";
+
 /// Subcommands of `longhaul agent`. A session's id is that of its entity, so `longhaul entity delete` deletes it.
 #[derive(Debug, Subcommand)]
 pub enum AgentCommand {
@@ -77,19 +80,26 @@ pub(super) async fn execute(
 }
 
 fn transcript(found: &Transcript, _: &Clock) -> Document {
+    if found.session.external == Some(true) {
+        return format!("{EXTERNAL}\n").into();
+    }
     Document::sentences(found.messages.iter().flat_map(lines))
 }
 
 fn list(sessions: &[AgentSession], clock: &Clock) -> Document {
     let rows = sessions.iter().map(|it| {
-        vec![
-            it.id.clone(),
-            clock.age(it.modified_at),
-            it.messages.to_string(),
-            it.tokens.input.saturating_add(it.tokens.output).to_string(),
-            format!("{} ({}%)", bytes(it.size.bytes), it.size.percent()),
-            or_dash(it.last_text.as_deref()),
-        ]
+        let contents = match it.external {
+            Some(true) => ["-", "-", "-", "(stored externally)"].map(str::to_owned),
+            _ => [
+                it.messages.to_string(),
+                it.tokens.input.saturating_add(it.tokens.output).to_string(),
+                format!("{} ({}%)", bytes(it.size.bytes), it.size.percent()),
+                or_dash(it.last_text.as_deref()),
+            ],
+        };
+        let mut cells = vec![it.id.clone(), clock.age(it.modified_at)];
+        cells.extend(contents);
+        cells
     });
     let fit = Fit {
         optional: &["TOKENS", "MESSAGES"],

@@ -160,7 +160,7 @@ fn one(schedule: &Schedule, clock: &Clock) -> Document {
     let at = |time: Option<Time>| time.map(|it| clock.time(it)).unwrap_or_default();
     let mut document = Document::facts([
         ("schedule", schedule.id.clone()),
-        ("status", format!("{:?}", schedule.status)),
+        ("status", status(schedule)),
         ("starts", schedule.orchestration.clone()),
         ("every", interval(schedule)),
         (
@@ -197,7 +197,17 @@ fn one(schedule: &Schedule, clock: &Clock) -> Document {
     document
 }
 
+fn status(schedule: &Schedule) -> String {
+    match schedule.external {
+        Some(true) => "Stored externally".to_owned(),
+        _ => format!("{:?}", schedule.status),
+    }
+}
+
 fn interval(schedule: &Schedule) -> String {
+    if schedule.external == Some(true) {
+        return "-".to_owned();
+    }
     coarse(Duration::try_from_secs_f64(schedule.interval_seconds).unwrap_or_default())
 }
 
@@ -245,7 +255,7 @@ fn table(found: &Page<Schedule>, clock: &Clock) -> Document {
         vec![
             schedule.id.clone(),
             schedule.orchestration.clone(),
-            format!("{:?}", schedule.status),
+            status(schedule),
             interval(schedule),
             ago(schedule.last_run_at),
             ago(schedule.next_run_at),

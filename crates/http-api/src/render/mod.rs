@@ -10,7 +10,7 @@ use longhaul_http_types::{LateEvents, Status, Time, WorkKind};
 use longhaul_types::Timestamp;
 
 pub(crate) use failure::{cause, decoded, failure, in_short};
-pub(crate) use payload::{Cut, payload, unquoted};
+pub(crate) use payload::{Cut, is_external, payload, unquoted};
 pub(crate) use rows::row;
 
 pub(crate) fn time(at: Timestamp) -> Time {

@@ -26,17 +26,21 @@ pub(crate) fn payload(
     let whole = String::from_utf8_lossy(text);
     let shown = begin(&whole, max);
     let is_cut = shown.len() < whole.len();
-    let is_external = EXTERNAL.iter().any(|begin| {
-        let unquoted = whole.trim_start_matches('"');
-        unquoted.starts_with(begin)
-    });
     Payload {
         text: shown.to_owned(),
         bytes: text.len() as u64,
         truncated: is_cut.then_some(true),
         href: if is_cut { href() } else { None },
-        external: is_external.then_some(true),
+        external: is_external(text).then_some(true),
     }
+}
+
+/// Returns whether a payload is only a reference to one that the SDK has stored elsewhere.
+pub(crate) fn is_external(payload: &[u8]) -> bool {
+    let unquoted = payload.strip_prefix(b"\"").unwrap_or(payload);
+    EXTERNAL
+        .iter()
+        .any(|it| unquoted.starts_with(it.as_bytes()))
 }
 
 /// Decodes a JSON string. Returns any other text unchanged, because SDKs send reasons in both forms.

@@ -5,8 +5,8 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use longhaul_engine::InstanceKey;
 use longhaul_http_types::{
-    AGENT_PREFIX, AgentMessage, AgentMessageRequest, AgentSession, InstanceRef, Page, StateSize,
-    Time, Tokens, Transcript,
+    AGENT_PREFIX, AgentMessageRequest, AgentSession, InstanceRef, Page, StateSize, Time, Tokens,
+    Transcript,
 };
 use longhaul_proto::sidecar::{EntityQuery, SignalEntityRequest};
 use longhaul_types::{InstanceId, excerpt};
@@ -75,13 +75,8 @@ pub(super) async fn list(
             render::time(render::from_wire(it.last_modified_time.unwrap_or_default()));
         let backlog = u64::try_from(it.backlog_queue_size).unwrap_or(0);
         let size = StateSize::new(state.len() as u64, limit);
-        Some(session(
-            it.instance_id,
-            modified_at,
-            backlog,
-            size,
-            &agent::messages(state.as_bytes())?,
-        ))
+        let read = transcript(it.instance_id, modified_at, backlog, size, state.as_bytes());
+        Some(read?.session)
     });
     answer(Page {
         items: sessions.collect(),
@@ -103,25 +98,15 @@ pub(super) async fn get(
     let (state, view) = view
         .and_then(|it| Some((it.state.clone()?, it)))
         .ok_or_else(|| no_entity(&hub, &key.id))?;
-    let messages = agent::messages(&state);
-    let messages = messages.ok_or_else(|| {
+    let size = StateSize::new(state.len() as u64, dashboard.payload_limit(&hub));
+    let (id, modified_at) = (key.id.as_str().to_owned(), render::time(view.modified_at));
+    let read = transcript(id, modified_at, view.backlog.into(), size, &state);
+    answer(read.ok_or_else(|| {
         Refusal::not_found(format!(
             "the state of entity {} is not a conversation",
             key.id
         ))
-    })?;
-    let size = StateSize::new(state.len() as u64, dashboard.payload_limit(&hub));
-    let id = key.id.as_str().to_owned();
-    answer(Transcript {
-        session: session(
-            id,
-            render::time(view.modified_at),
-            view.backlog.into(),
-            size,
-            &messages,
-        ),
-        messages,
-    })
+    })?)
 }
 
 /// Sends a message to an agent, which replies asynchronously in the session. Creates the session if
@@ -168,25 +153,27 @@ fn session_id(id: &str) -> Result<InstanceId, Refusal> {
     })
 }
 
-fn session(
+/// Reads the state of a session; `None` if it is not a conversation.
+fn transcript(
     id: String,
     modified_at: Time,
     backlog: u64,
     size: StateSize,
-    messages: &[AgentMessage],
-) -> AgentSession {
+    state: &[u8],
+) -> Option<Transcript> {
+    let is_external = render::is_external(state);
+    let messages = match is_external {
+        true => Vec::new(),
+        false => agent::messages(state)?,
+    };
     let (name, key) = parts(&id);
     let last_text = messages
         .iter()
         .rev()
         .find_map(|it| it.error.as_ref().or(it.text.as_ref()));
     let tokens = messages.iter().filter_map(|it| it.tokens);
-    AgentSession {
-        agent: name
-            .strip_prefix(AGENT_PREFIX)
-            .unwrap_or(&name)
-            .trim_start_matches('-')
-            .to_owned(),
+    let session = AgentSession {
+        agent: agent::name(&name).to_owned(),
         id,
         key,
         modified_at,
@@ -199,5 +186,7 @@ fn session(
             output: sum.output.saturating_add(it.output),
         }),
         last_text: last_text.map(|it| excerpt::beginning(it, LAST_TEXT_CHARS).into_owned()),
-    }
+        external: is_external.then_some(true),
+    };
+    Some(Transcript { session, messages })
 }

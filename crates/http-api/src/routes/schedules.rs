@@ -168,6 +168,15 @@ pub(super) async fn run(
 ) -> Answer<InstanceRef> {
     let hub = dashboard.hub(&hub)?;
     let (schedule, input) = read_with_input(&dashboard, &hub, &id).await?;
+    if schedule.external == Some(true) {
+        let refusal = Refusal::new(
+            ErrorCode::FailedPrecondition,
+            format!(
+                "schedule {id} is in the worker's large payload store, which the server cannot read"
+            ),
+        );
+        return Err(refusal.hint("start its orchestration with `longhaul instance start`"));
+    }
     let input = match input {
         Some(stored) => Some(sdk(&dashboard, &hub).await?.input_of_run(stored)),
         None => None,

@@ -22,8 +22,16 @@ pub(crate) fn entity_id(schedule: &str) -> InstanceId {
 
 /// Reads a schedule from the state of an entity. Returns `None` if the state is not a schedule.
 pub(crate) fn of_entity(view: &EntityView) -> Option<Schedule> {
-    let state = Fields::parse(view.state.as_ref()?)?;
-    let configuration = state.object("scheduleconfiguration")?;
+    let stored = view.state.as_ref()?;
+    let is_external = render::is_external(stored);
+    let (state, configuration) = match is_external {
+        true => (Fields::default(), Fields::default()),
+        false => {
+            let state = Fields::parse(stored)?;
+            let configuration = state.object("scheduleconfiguration")?;
+            (state, configuration)
+        }
+    };
     let key = view.id.as_str().splitn(3, '@').nth(2).unwrap_or_default();
     let status = status(state.get("status"));
     Some(Schedule {
@@ -43,11 +51,14 @@ pub(crate) fn of_entity(view: &EntityView) -> Option<Schedule> {
             .get("startimmediatelyiflate")
             .and_then(Value::as_bool),
         created_at: state.time("schedulecreatedat"),
-        modified_at: state.time("schedulelastmodifiedat"),
+        modified_at: state
+            .time("schedulelastmodifiedat")
+            .or(is_external.then(|| render::time(view.modified_at))),
         last_run_at: state.time("lastrunat"),
         next_run_at: state.time("nextrunat"),
-        actions: actions(status),
+        actions: actions(Some(status).filter(|_| !is_external)),
         runs: None,
+        external: is_external.then_some(true),
     })
 }
 
@@ -75,8 +86,9 @@ fn status(value: Option<&Value>) -> ScheduleStatus {
     }
 }
 
-fn actions(status: ScheduleStatus) -> ScheduleActions {
-    let only_if = |wanted, reason: &str| match status == wanted {
+/// Returns the allowed actions. If the status is unknown, the worker decides.
+fn actions(status: Option<ScheduleStatus>) -> ScheduleActions {
+    let only_if = |wanted, reason: &str| match status.is_none_or(|it| it == wanted) {
         true => ActionPermit::yes(),
         false => ActionPermit::no(reason),
     };
@@ -88,6 +100,7 @@ fn actions(status: ScheduleStatus) -> ScheduleActions {
 }
 
 /// A JSON object whose field names are compared without case and underscores.
+#[derive(Default)]
 struct Fields(Map<String, Value>);
 
 impl Fields {
@@ -188,6 +201,13 @@ mod tests {
         );
         assert_eq!(read.orchestration_input.expect("given").text, r#"{"a":1}"#);
         assert!(read.actions.resume.allowed);
+    }
+
+    #[test]
+    fn a_schedule_in_a_blob_is_still_a_schedule() {
+        let read = schedule("blob:v1:payloads:7").expect("a schedule");
+        assert_eq!((read.id.as_str(), read.external), ("nightly", Some(true)));
+        assert!(read.actions.pause.allowed && read.actions.resume.allowed);
     }
 
     #[test]

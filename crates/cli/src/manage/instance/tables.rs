@@ -160,6 +160,7 @@ fn intervened(intervention: &Intervention, clock: &Clock) -> (&'static str, Stri
 pub(in super::super) fn payload_text(payload: &Payload) -> String {
     let text = cut(&readable(&payload.text), LINE_MAX);
     match payload.truncated {
+        _ if payload.external == Some(true) => format!("{text} (stored externally)"),
         Some(true) => format!("{text} ({} bytes in all)", payload.bytes),
         _ => text,
     }
