@@ -13,7 +13,7 @@ use longhaul_http_types::{Cause, Status, Time};
 use longhaul_types::{InstanceId, Timestamp};
 
 use crate::render;
-pub(crate) use steps::add_steps;
+pub(crate) use steps::{add_other_failed_steps, add_steps};
 
 /// Maximum number of causes in a response.
 const CAUSES_MAX: usize = 50;
@@ -109,6 +109,7 @@ impl CauseCounts {
                 instance_id: last.id.as_str().to_owned(),
                 step: None,
                 step_instance_id: None,
+                other_failed_steps: None,
                 q: format!("cause:{id} {scope}").trim_end().to_owned(),
             })
         });

@@ -9,8 +9,8 @@ use http::{Request, Response};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_frontend::MessageMemory;
 use longhaul_http_types::{
-    About, BatchOutcome, Breakdown, Cause, Diagnostics, ErrorCode, Orchestrations, Overview,
-    OverviewPoint, Severity, StatusCounts, Time, phrase,
+    About, BatchOutcome, Breakdown, Cause, Diagnostics, ErrorCode, FailedStep, Orchestrations,
+    Overview, OverviewPoint, Severity, StatusCounts, Time, phrase,
 };
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::Clock;
@@ -201,6 +201,8 @@ struct Inner {
     outcomes: Cache<InstanceId, BatchOutcome>,
     recent_causes: Cache<(HubId, u32), Vec<Cause>>,
     failed_steps: Cache<(InstanceKey, Time), Option<Origin>>,
+    /// The other failures of these instances.
+    other_failures: Cache<(InstanceKey, Time), Vec<FailedStep>>,
     overviews: Cache<(Option<HubId>, u32), Overview>,
     pulse: Cache<(), (OverviewPoint, Severity)>,
     listeners: Arc<Semaphore>,
@@ -227,6 +229,7 @@ impl Dashboard {
             outcomes: Cache::default(),
             recent_causes: Cache::default(),
             failed_steps: Cache::default(),
+            other_failures: Cache::default(),
             overviews: Cache::default(),
             pulse: Cache::default(),
             listeners: Arc::new(Semaphore::new(routes::LISTENERS_MAX)),
@@ -331,6 +334,10 @@ impl Dashboard {
     /// Cached names of the steps that have failed instances, by the instance and the time of its end.
     pub(crate) fn failed_steps(&self) -> &Cache<(InstanceKey, Time), Option<Origin>> {
         &self.0.failed_steps
+    }
+
+    pub(crate) fn other_failures(&self) -> &Cache<(InstanceKey, Time), Vec<FailedStep>> {
+        &self.0.other_failures
     }
 
     /// Cached outcomes of batch jobs, by the id of the job.

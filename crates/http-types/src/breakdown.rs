@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Status, Term, Time};
+use crate::{FailedStep, Status, Term, Time};
 
 /// The instances that match a filter, counted by status, and by cause if they failed.
 #[skip_serializing_none]
@@ -54,6 +54,9 @@ pub struct Cause {
     /// ID of the sub-orchestration that contains that step; absent if the step belongs to the
     /// instance itself.
     pub step_instance_id: Option<String>,
+    /// Steps in parallel branches of that instance that failed with other errors. They do not affect
+    /// the counts. Absent if there are none, and in the overview.
+    pub other_failed_steps: Option<Vec<FailedStep>>,
     /// Filter that selects exactly these instances from those that the request covers. It starts
     /// with a `cause` term. In the overview, or if not all matches were counted, additional terms
     /// specify the counted period.

@@ -34,6 +34,9 @@ pub struct Why {
     pub chain: Option<Vec<ChainLink>>,
     /// The step where the instance's failure originated, at any depth. Absent before release 0.4.
     pub failed_step: Option<FailedStep>,
+    /// Steps in parallel branches that failed with other errors, at any depth. Lists one step for each
+    /// combination of step name and error, and at most 20. Absent if there are none.
+    pub other_failed_steps: Option<Vec<FailedStep>>,
 }
 
 /// One link in a chain of instances and entities that are waiting for each other or failed

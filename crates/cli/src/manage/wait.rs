@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_http_types::{Concern, Orchestration, Phrase, Why, phrase};
+use longhaul_http_types::{Concern, FailedStep, Orchestration, Phrase, Why, phrase};
 
 use super::instance::{Goal, tables};
 use super::{Api, Watched, shown};
@@ -10,7 +10,7 @@ use crate::document::Document;
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::output::Output;
 use crate::session::Session;
-use crate::text::one_line;
+use crate::text::{one_line, readable};
 
 /// `longhaul instance why` and `longhaul entity why`.
 pub(super) async fn why(
@@ -55,21 +55,37 @@ fn reasons(why: &Why) -> Document {
         said.extend(advised(link.advice.as_deref(), &link.advice_parts));
     }
     if let Some(step) = &why.failed_step {
-        said.extend(
-            step.input
-                .as_ref()
-                .map(|it| ("input", Phrase::quote(it).for_terminal())),
-        );
+        said.extend(step.input.as_deref().map(|it| ("input", input(it))));
         said.extend(
             step.worker
                 .as_ref()
                 .map(|it| ("worker", Phrase::name(it).for_terminal())),
         );
     }
+    for step in why.other_failed_steps.iter().flatten() {
+        said.push(("also", other_failure(step)));
+        said.extend(step.input.as_deref().map(|it| ("input", input(it))));
+    }
     match said.is_empty() {
         true => one_line(&why.summary_parts.or_plain(&why.summary).for_terminal()).into(),
         false => Document::sentences(said),
     }
+}
+
+/// Formats an input as the JSON that it is. Backticks are escaped, because they mark the commands that Longhaul advises.
+fn input(json: &str) -> String {
+    one_line(&readable(json)).replace('`', "\\u0060")
+}
+
+/// Describes a failure in a parallel branch.
+pub(super) fn other_failure(step: &FailedStep) -> String {
+    let number = step.number.map(|it| Phrase::value(format!(" #{it}")));
+    let error = step.failure.as_ref().map(Phrase::quote);
+    let text = Phrase::name(&step.name)
+        + number
+        + phrase!(" of {id} failed", id = Phrase::name(&step.instance_id))
+        + error.map(|it| Phrase::from(": ") + it);
+    text.for_terminal()
 }
 
 /// Returns the line with an advice, which has no label.

@@ -8,7 +8,7 @@ use longhaul_http_types::Cause;
 use longhaul_types::{HubId, InstanceId};
 
 use crate::state::Dashboard;
-use crate::steps::origin;
+use crate::steps::{origin, other_failures};
 
 /// Number of histories that are read at the same time.
 const READ_AT_ONCE: usize = 4;
@@ -35,5 +35,28 @@ pub(crate) async fn add_steps(dashboard: &Dashboard, hub: HubId, causes: &mut [C
         });
     if tokio::time::timeout(TIMEOUT, adding).await.is_err() {
         tracing::debug!("reading histories took too long; some causes have no step");
+    }
+}
+
+/// Adds to each cause the other failures of its last instance. Call it after [`add_steps`], whose results it uses.
+pub(crate) async fn add_other_failed_steps(
+    dashboard: &Dashboard,
+    hub: HubId,
+    causes: &mut [Cause],
+) {
+    let adding =
+        futures::stream::iter(causes).for_each_concurrent(READ_AT_ONCE, |cause| async move {
+            let key = InstanceKey::new(hub, InstanceId::trusted(cause.instance_id.as_str()));
+            let run = (key.clone(), cause.last);
+            let Some(Some(origin)) = dashboard.failed_steps().peek(&run) else {
+                return;
+            };
+            // A sub-orchestration can fail after its parent, so this result expires.
+            let found = other_failures::find(dashboard.router(), &key, &origin);
+            let others = dashboard.other_failures().get_sparingly(run, found).await;
+            cause.other_failed_steps = others.ok().filter(|it| !it.is_empty());
+        });
+    if tokio::time::timeout(TIMEOUT, adding).await.is_err() {
+        tracing::debug!("reading histories took too long; some causes lack their other failures");
     }
 }

@@ -9,7 +9,7 @@ use utoipa::IntoParams;
 
 use super::orchestrations::filter;
 use super::{Answer, answer};
-use crate::breakdown::{CauseCounts, add_steps};
+use crate::breakdown::{CauseCounts, add_other_failed_steps, add_steps};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
@@ -68,6 +68,7 @@ async fn count(
     let (total, by_status) = (counts.total, std::mem::take(&mut counts.by_status));
     let mut causes = counts.causes(None, &scope.unwrap_or_default());
     add_steps(dashboard, hub, &mut causes).await;
+    add_other_failed_steps(dashboard, hub, &mut causes).await;
     Ok(Breakdown {
         as_of,
         total,

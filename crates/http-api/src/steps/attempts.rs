@@ -5,6 +5,8 @@
 //! ```
 //!
 //! A timer belongs to the step only if that attempt follows, or is still expected. Otherwise it is a step of its own.
+//!
+//! A rewind removes only the last attempt of a step, so the attempt after the rewind continues the earlier ones.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 
@@ -106,16 +108,11 @@ impl<'a> Grouper<'a> {
             pause: None,
             earlier_pauses: Vec::new(),
         }));
-        match call.kind {
-            StepKind::Timer => {
-                let mut waiting = std::iter::from_fn(|| self.without_timer.pop_front());
-                if let Some((group, _)) = waiting.find(|(_, turn)| *turn == call.begin.turn) {
-                    self.group_mut(group).pause = Some(position);
-                }
+        if call.kind == StepKind::Timer {
+            let mut waiting = std::iter::from_fn(|| self.without_timer.pop_front());
+            if let Some((group, _)) = waiting.find(|(_, turn)| *turn == call.begin.turn) {
+                self.group_mut(group).pause = Some(position);
             }
-            // The attempts before a rewind do not count towards a retry policy.
-            StepKind::Rewind => self.failed.clear(),
-            _ => {}
         }
         position
     }

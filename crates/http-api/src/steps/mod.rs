@@ -4,11 +4,13 @@
 //!   events ─► calls      one for each attempt, timer or event; comparisons use these
 //!          ─► attempts   joins the calls that retry each other, and their timers, to steps
 //!          ─► origin     finds the step whose error has ended the instance, and descends into sub-orchestrations
+//!          ─► other_failures   finds the steps that failed beside that one
 //! ```
 
 mod attempts;
 pub(crate) mod calls;
 pub(crate) mod origin;
+pub(crate) mod other_failures;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use prost::Message;
 use super::Run;
 use super::attempts::Group;
 use super::calls::Calls;
+use super::other_failures::beside;
 
 /// Maximum number of levels that are followed.
 const DEPTH_MAX: usize = 25;
@@ -32,11 +33,14 @@ pub(crate) struct Origin {
     pub(crate) step: FailedStep,
     /// Set if the step failed because the deployed code could not run it.
     pub(crate) mismatch: Option<MismatchKind>,
+    /// Whether parallel branches may have failed too, at any level.
+    pub(crate) has_other_branches: bool,
 }
 
 /// Finds the origin of an instance's failure; `None` if it has failed in its own code.
 pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<Origin>, ReadError> {
     let (mut key, mut descendants, mut deepest) = (root.clone(), Vec::new(), None);
+    let mut has_other_branches = false;
     while descendants.len() < DEPTH_MAX {
         let Some(history) = router.client(&key).history(&key).await? else {
             break;
@@ -46,6 +50,7 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
             failed_step,
             ..
         } = Run::of(history.runs);
+        has_other_branches |= failed_step.is_some_and(|it| beside(&steps, it).next().is_some());
         let Some(step) = failed_step.map(|place| steps.swap_remove(place)) else {
             break;
         };
@@ -73,6 +78,7 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
         descendants,
         step,
         mismatch,
+        has_other_branches,
     }))
 }
 
@@ -90,7 +96,7 @@ fn code_mismatch(step: &RunStep) -> Option<MismatchKind> {
     CodeMismatch::kind_of_error(kind, name, error_type, message)
 }
 
-fn describe(instance: &InstanceId, mut step: RunStep) -> FailedStep {
+pub(super) fn describe(instance: &InstanceId, mut step: RunStep) -> FailedStep {
     let attempts = step.attempts.len() as u64;
     let last = step.attempts.pop();
     let (failure, worker) = last.map(|it| (it.failure, it.worker)).unwrap_or_default();

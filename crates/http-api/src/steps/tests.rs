@@ -5,9 +5,9 @@ use longhaul_engine::history::frame;
 use longhaul_http_types::{DISPLAY_NAME_TAG, StepKind, StepState};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{
-    ExecutionCompletedEvent, ExecutionStartedEvent, HistoryEvent, OrchestratorStartedEvent,
-    SubOrchestrationInstanceCreatedEvent, TaskCompletedEvent, TaskFailedEvent, TaskFailureDetails,
-    TaskScheduledEvent, TimerCreatedEvent, TimerFiredEvent,
+    ExecutionCompletedEvent, ExecutionRewoundEvent, ExecutionStartedEvent, HistoryEvent,
+    OrchestratorStartedEvent, SubOrchestrationInstanceCreatedEvent, TaskCompletedEvent,
+    TaskFailedEvent, TaskFailureDetails, TaskScheduledEvent, TimerCreatedEvent, TimerFiredEvent,
 };
 use prost::Message;
 
@@ -322,6 +322,46 @@ fn a_step_that_has_succeeded_after_the_same_error_is_not_the_failed_one() {
         ended("corrupt"),
     ]);
     assert_eq!(run.failed_step.and_then(|it| run.steps[it].number), Some(1));
+}
+
+#[test]
+fn the_attempt_after_a_rewind_repairs_the_step() {
+    let rewound = (
+        -1,
+        EventType::ExecutionRewound(ExecutionRewoundEvent::default()),
+    );
+    #[rustfmt::skip]
+    let events = [
+        turn(), call(1, "Resize", "a"),
+        turn(), failed(1, "corrupt"), timer(2),
+        turn(), fired(2),
+        turn(), rewound,
+        turn(), call(1, "Resize", "a"),
+        turn(), completed(1),
+    ];
+    check(&events, &[("Resize", 2, Completed), ("", 1, Completed)]);
+}
+
+#[test]
+fn only_failures_in_parallel_branches_stand_beside_the_failed_step() {
+    let child = SubOrchestrationInstanceCreatedEvent {
+        name: "Region".to_owned(),
+        ..Default::default()
+    };
+    #[rustfmt::skip]
+    let run = run(&[
+        call(1, "Cache", ""), failed(1, "miss"),
+        call(2, "Rate", "eu"), call(3, "Rate", "in"), call(4, "Rate", "us"), call(5, "Rate", "jp"),
+        (6, EventType::SubOrchestrationInstanceCreated(child)),
+        failed(3, "unknown currency"), completed(4), failed(2, "no seats"),
+        call(7, "Alert", ""), failed(7, "no pager"),
+        ended("Activity task #2 failed: no seats"),
+    ]);
+    let beside = other_failures::beside(&run.steps, run.failed_step.expect("a step"));
+    assert_eq!(
+        Vec::from_iter(beside.map(|it| it.number)),
+        [Some(3), Some(6)]
+    );
 }
 
 #[test]

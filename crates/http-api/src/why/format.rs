@@ -18,6 +18,15 @@ pub(super) fn duration(duration: Duration) -> Phrase {
     }
 }
 
+/// Formats the time until a deadline. Days are rounded to the nearest, so that a new 14-day timer is not due in 13.
+pub(super) fn remaining(left: Duration) -> Phrase {
+    const DAY: Duration = Duration::from_secs(86_400);
+    match left >= DAY {
+        true => duration(left.saturating_add(DAY / 2)),
+        false => duration(left),
+    }
+}
+
 /// Formats a count with the matching noun, such as `1 worker` or `3 workers`.
 pub(super) fn count(count: u64, one: &'static str, many: &'static str) -> Phrase {
     match count {
@@ -29,6 +38,18 @@ pub(super) fn count(count: u64, one: &'static str, many: &'static str) -> Phrase
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_days_until_a_deadline_are_rounded() {
+        const DAY: u64 = 86_400;
+        for (seconds, expected) in [
+            (14 * DAY - 60, "14 days"),
+            (13 * DAY + 60, "13 days"),
+            (DAY - 60, "23 h 59 min"),
+        ] {
+            assert_eq!(remaining(Duration::from_secs(seconds)).plain(), expected);
+        }
+    }
 
     #[test]
     fn durations_have_a_fitting_precision() {

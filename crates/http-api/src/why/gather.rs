@@ -9,7 +9,9 @@ use longhaul_dispatch::deadlocks::Scope;
 use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::history::progress::Progress;
 use longhaul_engine::{InstanceKey, Status};
-use longhaul_http_types::{ChainLink, Concern, Phrase, Reason, ReasonKind, Why, WorkKind, phrase};
+use longhaul_http_types::{
+    ChainLink, Concern, FailedStep, Phrase, Reason, ReasonKind, Why, WorkKind, phrase,
+};
 use longhaul_limiter::{Account, Hold, HubQueues, Need};
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::sidecar::HistoryEvent;
@@ -26,6 +28,7 @@ use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{Dashboard, Hub};
 use crate::steps::origin::{self, Origin};
+use crate::steps::other_failures;
 
 /// Maximum length of a history that is read for an explanation.
 const EVENTS_MAX: u64 = 20_000;
@@ -166,6 +169,7 @@ async fn one(
         terminated_because: ending.terminated_because,
         failure: ending.failure,
         origin: ending.origin,
+        other_failures: ending.other_failures,
         failed_ancestor: ending.failed_ancestor,
         calls: past.calls,
         holders,
@@ -200,6 +204,7 @@ pub(crate) fn no_leader(dashboard: &Dashboard, why: &str) -> Why {
         more: None,
         chain: None,
         failed_step: None,
+        other_failed_steps: None,
     }
 }
 
@@ -217,6 +222,7 @@ struct Ending {
     terminated_because: Option<String>,
     failure: Option<bytes::Bytes>,
     origin: Option<Origin>,
+    other_failures: Vec<FailedStep>,
     failed_ancestor: Option<InstanceId>,
 }
 
@@ -231,10 +237,16 @@ async fn ending(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspectio
                 origin::find(router, key),
                 router.topmost_failed_ancestor(key)
             );
+            let origin = origin.ok().flatten();
+            let others = match &origin {
+                Some(origin) => other_failures::find(router, key, origin).await.ok(),
+                None => None,
+            };
             Ending {
                 terminated_because: None,
                 failure: view.and_then(|it| it.failure),
-                origin: origin.ok().flatten(),
+                origin,
+                other_failures: others.unwrap_or_default(),
                 failed_ancestor: ancestor.ok().flatten(),
             }
         }

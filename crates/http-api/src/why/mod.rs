@@ -24,7 +24,9 @@ use longhaul_dispatch::TenantFigures;
 use longhaul_engine::Status;
 use longhaul_engine::attention::{Flag, Reason as Flagged};
 use longhaul_engine::history::progress::Progress;
-use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, Time, Why, WorkKind, phrase};
+use longhaul_http_types::{
+    Concern, FailedStep, Phrase, Reason, ReasonKind, Time, Why, WorkKind, phrase,
+};
 use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::admin::v1::WorkerStream;
@@ -65,6 +67,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) failure: Option<bytes::Bytes>,
     /// The step in which its failure began.
     pub(crate) origin: Option<Origin>,
+    /// The steps in parallel branches that failed with other errors.
+    pub(crate) other_failures: Vec<FailedStep>,
     /// The topmost ancestor that has failed with it.
     pub(crate) failed_ancestor: Option<InstanceId>,
     /// Calls of entities without a result.
@@ -141,6 +145,7 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
         more: (more > 0).then_some(more),
         chain: facts.chain_of_failures(),
         failed_step: facts.origin.as_ref().map(|it| it.step.clone()),
+        other_failed_steps: Some(facts.other_failures.clone()).filter(|it| !it.is_empty()),
     }
 }
 
@@ -415,7 +420,7 @@ impl Facts<'_> {
 
     fn when(&self, then: Timestamp) -> Phrase {
         match then > self.inspection.at {
-            true => Phrase::from("in ") + format::duration(then.since(self.inspection.at)),
+            true => Phrase::from("in ") + format::remaining(then.since(self.inspection.at)),
             false => "now".into(),
         }
     }

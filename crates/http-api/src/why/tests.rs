@@ -159,6 +159,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         suspended_because: None,
         terminated_because: None,
         origin: None,
+        other_failures: Vec::new(),
         flag: None,
         progress: Progress::default(),
         failure: None,

@@ -131,6 +131,35 @@ def test_a_failure_three_levels_down_names_its_step_and_worker_and_is_repaired(n
     assert (calls["resize 16"], calls["resize 17"]) == (1, 4)
 
 
+def test_each_error_of_parallel_branches_is_named_once(nodes: list[Node], hub: Hub):
+    def rate(_, region: str):
+        raise KeyError("INR") if region == "in" else ValueError(f"no seats for customer {region}")
+
+    def region_flow(ctx: task.OrchestrationContext, regions: list[str]):
+        yield task.when_all([ctx.call_activity(rate, input=it) for it in regions])
+
+    def billing(ctx: task.OrchestrationContext, _):
+        try:
+            yield ctx.call_activity(charge, input="handled")
+        except task.TaskFailedError:
+            pass
+        branches = [["1001"], ["1002"], ["1003", "in"]]
+        yield task.when_all([ctx.call_sub_orchestrator(region_flow, input=it) for it in branches])
+
+    hub.worker(orchestrators=[billing, region_flow], activities=[rate], filters="auto")
+    hub.start("billing", instance_id="billing")
+    hub.reaches("billing", pb.ORCHESTRATION_STATUS_FAILED)
+    for node in nodes:
+        why = Api(node).get("orchestrations/billing/why")
+        errors = sorted(it["failure"] for it in [why["failedStep"], *why["otherFailedSteps"]])
+        assert [it.split(":")[0] for it in errors] == ["KeyError", "ValueError"]
+    [cause] = Api(nodes[1]).get("breakdown", q="name:billing")["causes"]
+    assert (cause["count"], cause["otherFailedSteps"]) == (1, why["otherFailedSteps"])
+    for command in ["instance why billing", "instance causes -q name:billing"]:
+        printed = nodes[2].prints(command)
+        assert "INR" in printed and "no seats" in printed and "gateway down" not in printed, printed
+
+
 def test_retry_now_ends_the_pause_of_a_step_but_no_other_timer(nodes: list[Node], hub: Hub):
     api = Api(nodes[1])
     hub.start("pay", instance_id="single")

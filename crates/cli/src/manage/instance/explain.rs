@@ -1,11 +1,12 @@
 //! Explains failures: their causes, what a rewind would do, and how two runs differ.
 
 use longhaul_http_types::{
-    Breakdown, ComparedStep, Comparison, Difference, Field, RewindPlan, Step, StepKind,
+    Breakdown, ComparedStep, Comparison, Difference, Field, Phrase, RewindPlan, Step, StepKind,
     StepOutcome, Term,
 };
 
 use super::super::selection::{Warnings, list_command};
+use super::super::wait::other_failure;
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
@@ -86,6 +87,14 @@ fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
             sentence: Some("CAUSE"),
         },
     );
+    for cause in &found.causes {
+        if let Some(others) = &cause.other_failed_steps {
+            let id = Phrase::name(&cause.instance_id).for_terminal();
+            document.push(format!("Other failures in {id}:\n"));
+            let lines = others.iter().map(|it| ("also", other_failure(it)));
+            document.push(Document::sentences(lines));
+        }
+    }
     let listed: u64 = found.causes.iter().map(|cause| cause.count).sum();
     if listed < found.total {
         document.push(format!(

@@ -181,6 +181,25 @@ async fn why_names_step_and_error_once() {
 }
 
 #[tokio::test]
+async fn why_lists_other_failures_and_prints_inputs_as_json() {
+    let step = |input: &str, failure: &str| json!({ "instanceId": "b:2", "index": 2, "number": 1, "kind": "activity", "name": "Rate", "attempts": 1, "input": input, "failure": failure });
+    let api = FakeApi::start().await;
+    api.answer(200, json!({
+        "asOf": "2026-12-18T12:00:00Z", "summary": "", "waiting": false, "severity": "ok", "reasons": [],
+        "failedStep": step("1", "no seats"), "otherFailedSteps": [step("\"`in`\"", "KeyError: INR")],
+    }));
+    let why = typed(&api, &["instance", "why", "b"]).await.results;
+    assert_eq!(
+        Vec::from_iter(why.lines()),
+        [
+            "input  1",
+            r#"also   Rate #1 of b:2 failed: "KeyError: INR""#,
+            r#"input  "\u0060in\u0060""#
+        ]
+    );
+}
+
+#[tokio::test]
 async fn why_sets_the_texts_of_users_apart_from_its_advice() {
     let text = phrase!(
         "{name} has failed with {error}.",
