@@ -49,7 +49,7 @@ export default defineConfig({
     target: "es2023",
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
-    chunkSizeWarningLimit: 1000,
+    chunkSizeWarningLimit: 1100,
     // One script, because an open page could not load its other chunks from an upgraded server.
     rolldownOptions: { output: { codeSplitting: false } },
   },

@@ -27,23 +27,25 @@ export function About({
   const responses = messages.flatMap(({ tokens }) => (tokens ? [tokens.input + tokens.output] : []));
   return (
     <section className="about" aria-label="About this session" tabIndex={0}>
-      <section data-tone={size.nearLimit ? "warn" : undefined}>
-        <div className="row">
-          <h2 className="grow">Size</h2>
-          <span className="pill">
-            {size.nearLimit && <Sign tone="warn" />}
-            {percent}% of the limit
-          </span>
-        </div>
-        <div className="figure">
-          <p>
-            <strong>{bytes(size.bytes)}</strong>
-            of {bytes(size.limit)}
-          </p>
-        </div>
-        <Meter label="Session size" percent={percent} />
-        {(size.nearLimit || entity.dropped) && <RaiseLimit hub={hub} tone="primary" />}
-      </section>
+      {!session.external && (
+        <section data-tone={size.nearLimit ? "warn" : undefined}>
+          <div className="row">
+            <h2 className="grow">Size</h2>
+            <span className="pill">
+              {size.nearLimit && <Sign tone="warn" />}
+              {percent}% of the limit
+            </span>
+          </div>
+          <div className="figure">
+            <p>
+              <strong>{bytes(size.bytes)}</strong>
+              of {bytes(size.limit)}
+            </p>
+          </div>
+          <Meter label="Session size" percent={percent} />
+          {(size.nearLimit || entity.dropped) && <RaiseLimit hub={hub} tone="primary" />}
+        </section>
+      )}
       {failure && (
         <section>
           <div className="row">
@@ -63,36 +65,38 @@ export function About({
           </dl>
         </section>
       )}
-      <section>
-        <h2>Tokens</h2>
-        {responses.length === 0 ? (
-          <p className="soft">No token usage reported.</p>
-        ) : (
-          <>
-            <div className="figure">
-              <p>
-                <strong>{compact(session.tokens.input + session.tokens.output)}</strong>
-                in {plural(responses.length, "response")}
-              </p>
-              <SparkBars values={responses} />
-              <span className="span">
-                <span>first response</span>
-                last
-              </span>
-            </div>
-            <dl className="pairs">
-              <Fact name="Input">{count(session.tokens.input)}</Fact>
-              <Fact name="Output">{count(session.tokens.output)}</Fact>
-            </dl>
-          </>
-        )}
-      </section>
+      {!session.external && (
+        <section>
+          <h2>Tokens</h2>
+          {responses.length === 0 ? (
+            <p className="soft">No token usage reported.</p>
+          ) : (
+            <>
+              <div className="figure">
+                <p>
+                  <strong>{compact(session.tokens.input + session.tokens.output)}</strong>
+                  in {plural(responses.length, "response")}
+                </p>
+                <SparkBars values={responses} />
+                <span className="span">
+                  <span>first response</span>
+                  last
+                </span>
+              </div>
+              <dl className="pairs">
+                <Fact name="Input">{count(session.tokens.input)}</Fact>
+                <Fact name="Output">{count(session.tokens.output)}</Fact>
+              </dl>
+            </>
+          )}
+        </section>
+      )}
       <section>
         <h2>Entity</h2>
         <InstanceLink hub={hub} id={session.id} />
         <dl className="pairs">
-          <Fact name="Messages">{count(session.messages)}</Fact>
-          <Fact name="Tool calls">{count(session.toolCalls)}</Fact>
+          <Fact name="Messages">{session.external ? "Unknown" : count(session.messages)}</Fact>
+          <Fact name="Tool calls">{session.external ? "Unknown" : count(session.toolCalls)}</Fact>
           <Fact name="Pending operations">{count(entity.backlog)}</Fact>
           <Fact name="Lock">{entity.lockedBy ? <InstanceLink hub={hub} id={entity.lockedBy} /> : "None"}</Fact>
         </dl>

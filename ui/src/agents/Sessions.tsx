@@ -9,6 +9,7 @@ import { Button } from "../parts/Button";
 import { Search } from "../parts/Search";
 import { Sign } from "../parts/Status";
 import { Time } from "../parts/Time";
+import { withoutMarkup } from "./Markdown";
 
 /** Maximum number of agents in whose sessions a key is searched, because each needs a request. */
 const AGENTS_MAX = 10;
@@ -68,14 +69,19 @@ export function Sessions({ hub, loaded, current, loadMore }: Props) {
                   Close to the size limit
                 </b>
               ) : (
-                <span className="soft small clip">{session.lastText}</span>
+                <span className="soft small clip">{withoutMarkup(session.lastText ?? "")}</span>
               )}
-              <span className="row faint small">
-                <span className="grow clip">
-                  {plural(session.messages, "message")} · {compact(session.tokens.input + session.tokens.output)} tokens
+              {session.external ? (
+                <span className="faint small">Stored externally</span>
+              ) : (
+                <span className="row faint small">
+                  <span className="grow clip">
+                    {plural(session.messages, "message")} · {compact(session.tokens.input + session.tokens.output)}{" "}
+                    tokens
+                  </span>
+                  {session.size.nearLimit ? `${percentOf(session)}% full` : bytes(session.size.bytes)}
                 </span>
-                {session.size.nearLimit ? `${percentOf(session)}% full` : bytes(session.size.bytes)}
-              </span>
+              )}
             </Link>
           </li>
         ))}

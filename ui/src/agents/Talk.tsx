@@ -12,6 +12,7 @@ import { Search } from "../parts/Search";
 import { Sign } from "../parts/Status";
 import { Clock } from "../parts/Time";
 import { useObstacle } from "../parts/useObstacle";
+import { Markdown } from "./Markdown";
 
 /** Number of the last messages that are shown initially, and that a button adds. */
 const PAGE = 100;
@@ -41,7 +42,13 @@ export function Talk({ hub, transcript, entity }: Props) {
           {found.length > most && (
             <Button onClick={() => setMost(most + PAGE)}>{plural(found.length - most, "earlier message")}</Button>
           )}
-          {found.length === 0 && <p className="soft">{wanted ? "No message matches." : "No messages yet."}</p>}
+          {transcript.session.external ? (
+            <p className="note">
+              This conversation is in the worker’s large payload store, which Longhaul cannot read.
+            </p>
+          ) : (
+            found.length === 0 && <p className="soft">{wanted ? "No message matches." : "No messages yet."}</p>
+          )}
           {found.slice(-most).map(([place, message]) => (
             <Message key={place} message={message} />
           ))}
@@ -95,7 +102,7 @@ function Message({ message: { role, at, text, calls, error, otherContents, token
             ))}
           </div>
         )}
-        {text !== undefined && <p dir="auto">{text}</p>}
+        {text !== undefined && (role === "assistant" ? <Markdown text={text} /> : <p dir="auto">{text}</p>)}
         {error !== undefined && (
           <p className="failed">
             <code>{error}</code>

@@ -6,6 +6,7 @@ import { endOfQueueTime, split } from "../logic/attempts";
 import { count, plural } from "../logic/numbers";
 import { duration } from "../logic/time";
 import { Button } from "../parts/Button";
+import { Sign } from "../parts/Status";
 
 const DIFFERENCES: Record<Difference, string> = {
   "only-left": "only in the first",
@@ -50,7 +51,7 @@ export function Steps({ hub, comparison }: { hub: string; comparison: Comparison
           {more ? `the first ${count(steps.length)} steps` : plural(steps.length, "step")}
           {differing.length > 0 && `, with differences: ${summaryOf(steps)}`}
           {steps.some(({ difference }) => difference === "input" || difference === "result") &&
-            ", without inputs and results"}
+            ", not counting inputs and results"}
         </span>
         <Button
           reason={previous === undefined ? "There is no earlier difference." : undefined}
@@ -65,11 +66,18 @@ export function Steps({ hub, comparison }: { hub: string; comparison: Comparison
           Next difference
         </Button>
       </div>
-      <ol className="steps" ref={list}>
-        {steps.map((step, index) => (
-          <Step key={index} hub={hub} step={step} comparison={comparison} isCurrent={index === current} />
-        ))}
-      </ol>
+      <div className="card">
+        <div className="steps-columns" aria-hidden="true">
+          <span>Step</span>
+          <span className="wrap">{comparison.left.instanceId}</span>
+          <span className="wrap">{comparison.right.instanceId}</span>
+        </div>
+        <ol className="steps" ref={list}>
+          {steps.map((step, index) => (
+            <Step key={index} hub={hub} step={step} comparison={comparison} isCurrent={index === current} />
+          ))}
+        </ol>
+      </div>
       {more !== undefined && more > 0 && <p className="faint small">and {count(more)} more steps</p>}
     </section>
   );
@@ -96,13 +104,14 @@ function Step({ hub, step, comparison, isCurrent }: StepProps) {
   );
 }
 
-const COLOURS = { completed: "completed", failed: "failed", pending: "running" };
+const COLOURS = { completed: "completed", failed: "failed", pending: "running" } as const;
 
 /** One run of a step, with a link to its event in the history. */
 function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: Step | undefined }) {
   if (!step) return <span className="faint">–</span>;
   return (
     <span className="wrap">
+      <Sign tone={COLOURS[step.outcome]} />
       <Link
         to="/hubs/$hub/orchestrations/$id"
         params={{ hub, id: of.instanceId }}
@@ -113,7 +122,7 @@ function Run({ hub, of, step }: { hub: string; of: OrchestrationRow; step: Step 
         {step.outcome}
       </Link>{" "}
       <span className="soft">{timeOf(step)}</span>
-      {step.failure && <span className="failed run-failure">{step.failure}</span>}
+      {step.failure && <code className="failed run-failure">{step.failure}</code>}
     </span>
   );
 }

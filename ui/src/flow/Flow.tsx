@@ -5,17 +5,19 @@ import {
   Layers,
   Lock,
   type LucideIcon,
+  Maximize,
   Minus,
   Pause,
   Play,
   Plus,
   Radio,
+  Repeat,
   Rewind,
   Timer,
   Workflow,
   Zap,
 } from "lucide-react";
-import { type CSSProperties, Fragment, useEffect, useMemo, useRef, useState } from "react";
+import { Fragment, useEffect, useMemo, useRef, useState } from "react";
 import type { RunStep } from "../api/types";
 import { readable } from "../logic/json";
 import { count, plural } from "../logic/numbers";
@@ -42,6 +44,7 @@ import { useNarrow } from "../parts/useNarrow";
 import { useEnd } from "../parts/useNow";
 import { stateOf, stateOfGroup, StateSign } from "../run/StepSign";
 import type { Run } from "../run/useRun";
+import { useZoom } from "./useZoom";
 
 /** Numbers of the first and of the last stages that are drawn initially, and of the boxes side by side. */
 const [FIRST_STAGES, LAST_STAGES, BRANCHES_MAX] = [30, 30, 8];
@@ -71,11 +74,12 @@ interface Scene {
 export function Flow({ run, admits }: Pick<Scene, "run" | "admits">) {
   const { instanceId, createdAt, continuedAt, completedAt, status } = run.instance;
   const now = useEnd(completedAt);
-  const [zoom, setZoom] = useState(1);
+  const canvas = useRef<HTMLElement>(null);
+  const { zoomIn, zoomOut, fit } = useZoom(canvas, [run.tree, run.extents, run.selection, admits]);
   const scene = { run, admits, now, path: [instanceId] };
   return (
     <div className="flow">
-      <section className="canvas" aria-label="Flow" tabIndex={0} style={{ "--zoom": zoom } as CSSProperties}>
+      <section className="canvas" aria-label="Flow" tabIndex={0} ref={canvas}>
         <div className="series">
           <span className="cap">
             <Play />
@@ -93,11 +97,14 @@ export function Flow({ run, admits }: Pick<Scene, "run" | "admits">) {
         </div>
       </section>
       <div className="row zoom roomy" role="group" aria-label="Zoom">
-        <Button className="icon" aria-label="Zoom out" onClick={() => setZoom(Math.max(0.4, zoom - 0.2))}>
+        <Button className="icon" aria-label="Zoom out" title="Zoom out" onClick={zoomOut}>
           <Minus />
         </Button>
-        <Button className="icon" aria-label="Zoom in" onClick={() => setZoom(Math.min(1.4, zoom + 0.2))}>
+        <Button className="icon" aria-label="Zoom in" title="Zoom in" onClick={zoomIn}>
           <Plus />
+        </Button>
+        <Button className="icon" aria-label="Fit to window" title="Fit to window" onClick={fit}>
+          <Maximize />
         </Button>
       </div>
     </div>
@@ -271,14 +278,14 @@ function Group({ steps, scene }: { steps: Item; scene: Scene }) {
     return (
       <button
         type="button"
-        className="box many"
+        className={steps.rounds ? "box many loop" : "box many"}
         data-row
         aria-expanded={false}
         data-unmatched={matches?.length === 0 || undefined}
         onClick={() => run.setExtent(key, "notable")}
       >
-        <span className="tile" title="Many steps">
-          <Layers />
+        <span className="tile" title={steps.rounds ? "Loop" : "Many steps"}>
+          {steps.rounds ? <Repeat /> : <Layers />}
         </span>
         <span>
           <b className="clip">{title}</b>
@@ -288,9 +295,10 @@ function Group({ steps, scene }: { steps: Item; scene: Scene }) {
       </button>
     );
   }
-  const [first, others] = divided(steps, wanted);
-  const all = matches ?? [...first, ...others];
-  const shown = all.slice(0, (matches ? BRANCHES_MAX : first.length) + more);
+  const [first, others, ordered] = divided(steps, wanted);
+  const all = matches ?? ordered;
+  const visible = new Set(matches ? matches.slice(0, BRANCHES_MAX + more) : [...first, ...others.slice(0, more)]);
+  const shown = all.filter((step) => visible.has(step));
   return (
     <div className="nest many" data-tone={sum.failed > 0 ? "failed" : state[0]}>
       <header>

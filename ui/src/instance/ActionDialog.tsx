@@ -10,6 +10,7 @@ import { command, inputOptions, type Option } from "../logic/cli";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
 import { Check, ChoiceField, JsonField, TextField } from "../parts/Field";
+import { EventNameField } from "./EventNameField";
 import { RewindPreview } from "./RewindPreview";
 
 interface Form {
@@ -207,7 +208,12 @@ export function ActionDialog({
         </div>
       )}
       {asks("event") && (
-        <TextField label="Event name" value={form.event} onChange={(event) => set({ event })} autoFocus />
+        <EventNameField
+          hub={hub}
+          orchestration={instance.name}
+          value={form.event}
+          onChange={(event) => set({ event })}
+        />
       )}
       {asks("input") && <JsonField label="Content" value={form.input} onChange={(input) => set({ input })} />}
       {asks("reason") && (

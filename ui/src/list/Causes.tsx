@@ -28,9 +28,16 @@ export function Causes({ hub, numbers, narrow, exclude }: Props) {
       </p>
     );
   const select = (cause: Cause) => (
-    <button type="button" className="cause" data-row onClick={() => narrow(cause)}>
-      {cause.cause}
-    </button>
+    <>
+      <button type="button" className="cause" data-row onClick={() => narrow(cause)}>
+        {cause.cause}
+      </button>
+      {cause.otherFailedSteps?.map(({ instanceId, index, name, failure }) => (
+        <p key={`${index} ${instanceId}`} className="soft small clip">
+          Also in {cause.instanceId}: {name} failed with <code>{failure}</code>
+        </p>
+      ))}
+    </>
   );
   const others: Column<Cause> = {
     id: "exclude",

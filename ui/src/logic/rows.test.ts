@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Attempt, RunStep } from "../api/types";
-import { type Choices, rowsOf } from "./rows";
-import { admits, density, stagesOf, timesOf, titleOfGroup } from "./steps";
+import { childrenWith, type Choices, rowsOf } from "./rows";
+import { admits, density, stagesOf, timesOf, titleOf, titleOfGroup } from "./steps";
 
 const at = (ms: number) => new Date(ms).toISOString();
 
@@ -112,3 +112,40 @@ test("a group has a display name only if all its steps have the same", () => {
   expect(titleOfGroup([named, named])).toBe("Notify × 2");
   expect(titleOfGroup([named, step("A", 2)])).toBe("A × 2");
 });
+
+/** Steps that follow each other, with one letter for each. `T` is a timer. */
+const inRow = (letters: string) =>
+  [...letters].map((name, n) => step(name, 2 * n, 2 * n + 1, name === "T" ? { kind: "timer", name: "" } : {}));
+
+test.each([
+  [`X${"AT".repeat(25)}AY`, ["X1", "A51", "Y1"]],
+  ["ABCD".repeat(3), ["A12"]],
+  ["AAB".repeat(4), ["A12"]],
+  [`${"AB".repeat(5)}X${"CD".repeat(5)}`, ["A10", "X1", "C10"]],
+  ["ABABAB", ["A1", "B1", "A1", "B1", "A1", "B1"]],
+])("the loops in %s are one item each", (letters, expected) => expect(shape(inRow(letters))).toEqual(expected));
+
+test("a loop counts its rounds, opens with the last one, and keeps its order", () => {
+  const polling = inRow(`${"AT".repeat(25)}A`);
+  expect(titleOfGroup(stagesOf(polling)[0]![0]!)).toBe("Loop × 26: A, Timer");
+  const opened = (extent: "notable" | "all") =>
+    rows({ root: polling }, { extents: new Map([["group 0 root", extent]]) });
+  expect(opened("notable")).toEqual(["group of 51", "  #0", "  #98", "  #100", "  rest of 48"]);
+  expect(opened("all").slice(1)).toEqual(polling.map(({ number }) => `  #${number}`));
+});
+
+test("a search opens the way to a match in a grandchild, and no other child", () => {
+  const call = (instanceId: string) => step("Sub", 0, 1, { kind: "sub-orchestration" }, { instanceId });
+  const all = { root: [call("a"), call("b")], a: [call("root"), call("aa")], aa: fanOut, b: [step("List", 0, 1)] };
+  const steps = new Map(Object.entries(all).map(([id, items]) => [id, { asOf: at(0), executionId: "e", items }]));
+  const found = childrenWith(steps, "root", admits({ text: "img-42.", onlyTrouble: false }, String));
+  expect([...found].sort()).toEqual(["a", "aa"]);
+});
+
+test.each([
+  ["@dafx-helper@1", "Agent helper"],
+  ["@dafx-v2-helper@1", "Agent helper"],
+  ["@job@1", "run"],
+])("a call of run on %s is titled %s", (instanceId, title) =>
+  expect(titleOf(step("run", 0, 1, { kind: "entity" }, { instanceId }))).toBe(title),
+);

@@ -43,6 +43,9 @@ export interface Choices {
   selection?: Selection | undefined;
 }
 
+/** Maximum number of the last steps with which a loop opens. */
+const ROUND_STEPS_MAX = 8;
+
 export const groupKey = (instanceId: string, [first]: Item) => `group ${first.index} ${instanceId}`;
 
 /** Returns the id of the sub-orchestration that a step has started last. */
@@ -59,10 +62,34 @@ export function wantedOf(tree: Tree, instanceId: string, steps: RunStep[], selec
   return steps.filter((step) => isSelected(selection, instanceId, step) || tree.open.has(childOf(step) ?? ""));
 }
 
-/** Divides a group into the steps with which it opens, which are the notable and the wanted ones, and the others. */
-export function divided(steps: RunStep[], wanted: RunStep[]): [first: RunStep[], others: RunStep[]] {
-  const first = new Set([...notable(steps).steps, ...wanted]);
-  return [[...first], steps.filter((step) => !first.has(step))];
+/**
+ * Returns the steps with which a group opens, which are the notable and the wanted ones, the others, and all in the order in
+ * which they are shown. A loop opens with its last round too, and keeps its order.
+ */
+export function divided(steps: Item, wanted: RunStep[]): [first: RunStep[], others: RunStep[], all: RunStep[]] {
+  const lastRound = steps.rounds ? steps.slice(-Math.min(ROUND_STEPS_MAX, Math.ceil(steps.length / steps.rounds))) : [];
+  const first = new Set([...notable(steps).steps, ...wanted, ...lastRound]);
+  const others = steps.filter((step) => !first.has(step));
+  if (steps.rounds) return [steps.filter((step) => first.has(step)), others, steps];
+  return [[...first], others, [...first, ...others]];
+}
+
+/** Returns the sub-orchestrations below the root that have an admitted step, at any depth. */
+export function childrenWith(steps: Tree["steps"], root: string, admits: (step: RunStep) => boolean): Set<string> {
+  const [found, visited] = [new Set<string>(), new Set<string>()];
+  const search = (id: string): boolean => {
+    // An id can be reused by a descendant.
+    if (visited.has(id)) return found.has(id);
+    visited.add(id);
+    for (const step of steps.get(id)?.items ?? []) {
+      const child = childOf(step);
+      if ((child !== undefined && search(child)) || admits(step)) found.add(id);
+    }
+    return found.has(id);
+  };
+  search(root);
+  found.delete(root);
+  return found;
 }
 
 /** Returns how much of a group is shown at first. It is open if something in it has failed, backs off, or is wanted. */
@@ -90,9 +117,9 @@ export function rowsOf(tree: Tree, { extents, admits, selection }: Choices): Row
     const extent = admits ? "all" : (extents.get(place.key) ?? firstExtent(steps, wanted));
     const head: Row = { ...place, kind: "group", steps, extent };
     if (extent === "closed") return [head];
-    const [first, others] = divided(steps, wanted);
+    const [first, others, all] = divided(steps, wanted);
     const { slowest } = notable(steps);
-    const members = extent === "all" ? [...first, ...others] : first;
+    const members = extent === "all" ? all : first;
     const below = members.flatMap((step) => ofStep(step, path, depth + 1, step === slowest));
     if (admits && below.length === 0) return [];
     const rest: Row = {

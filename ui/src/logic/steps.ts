@@ -6,6 +6,9 @@ import { count } from "./numbers";
 /** Number of steps with one name from which they are shown as one. */
 const GROUP_MIN = 5;
 
+/** A loop is folded if it has at least so many rounds and stages, and at most so many stages in a round. */
+const [ROUNDS_MIN, LOOP_STAGES_MIN, ROUND_STAGES_MAX] = [3, 10, 8];
+
 const DISPLAY_NAME_TAG = "durabletask.displayName";
 
 /** Computes a value once for each argument. Responses never change, and a page derives the same from them in each render. */
@@ -34,9 +37,19 @@ export function displayName({ tags, parent }: Pick<OrchestrationRow, "tags" | "p
   return parent === undefined ? tags?.[DISPLAY_NAME_TAG] || undefined : undefined;
 }
 
-export function titleOf({ kind, name, displayName: shown }: Pick<RunStep, "kind" | "name" | "displayName">): string {
+type Titled = Pick<RunStep, "kind" | "name" | "displayName"> & { attempts?: Attempt[] | number };
+
+export function titleOf(step: Titled): string {
+  const { kind, name, displayName: shown } = step;
   if (kind === "lock") return `Lock ${name}`;
-  return shown ?? (name || KINDS[kind]);
+  // All agents have the same operation, so their names say more.
+  const agent = name.toLowerCase() === "run" ? /^dafx(?:-v2-|-)?(.+)/.exec(entityOf(step))?.[1] : undefined;
+  return shown ?? (agent ? `Agent ${agent}` : name || KINDS[kind]);
+}
+
+/** Returns the name of the entity that a step calls, or an empty string. */
+function entityOf({ kind, attempts }: Titled): string {
+  return (kind === "entity" && Array.isArray(attempts) && attempts[0]?.instanceId?.split("@")[1]) || "";
 }
 
 export const lastAttempt = (step: RunStep): Attempt => step.attempts.at(-1)!;
@@ -83,14 +96,18 @@ export function workOf(step: RunStep): number {
   }, 0);
 }
 
-/** One step, or many with one name. */
-export type Item = [RunStep, ...RunStep[]];
+/** One step, many with one name, or those of a loop, which has the number of its rounds. */
+export type Item = [RunStep, ...RunStep[]] & { rounds?: number };
 
 /** Returns a title such as `Resize × 500`. It has the display name if all steps share one. */
 export function titleOfGroup(steps: Item): string {
+  if (steps.rounds !== undefined) {
+    const names = new Set(steps.map((step) => titleOf({ ...step, displayName: undefined })));
+    return `Loop × ${count(steps.rounds)}: ${[...names].join(", ")}`;
+  }
   const [first] = steps;
   const isShared = steps.every((step) => step.displayName === first.displayName);
-  return `${titleOf(isShared ? first : { kind: first.kind, name: first.name })} × ${count(steps.length)}`;
+  return `${titleOf(isShared ? first : { ...first, displayName: undefined })} × ${count(steps.length)}`;
 }
 
 /**
@@ -106,10 +123,10 @@ export const stagesOf = once((steps: RunStep[]): Item[][] => {
     const end = isOpen(step) ? Infinity : (lastAttempt(step).resultIndex ?? Infinity);
     if (step.kind !== "timer") openUntil = Math.max(openUntil, end);
   }
-  return joinLoops(stages.map(itemsOf));
+  return joinLoops(joinRepeats(stages.map(itemsOf)));
 });
 
-const keyOf = ({ kind, name }: RunStep) => `${kind} ${name}`;
+const keyOf = (step: RunStep) => `${step.kind} ${entityOf(step)} ${step.name}`;
 
 function itemsOf(steps: RunStep[]): Item[] {
   const byName = new Map<string, RunStep[]>();
@@ -125,7 +142,7 @@ function itemsOf(steps: RunStep[]): Item[] {
 }
 
 /** Joins the stages in a row that have nothing but steps of one name. */
-function joinLoops(stages: Item[][]): Item[][] {
+function joinRepeats(stages: Item[][]): Item[][] {
   const only = (stage: Item[] | undefined) => (stage?.length === 1 ? keyOf(stage[0]![0]) : undefined);
   const joined: Item[][] = [];
   for (let first = 0, end = 1; first < stages.length; first = end++) {
@@ -133,6 +150,29 @@ function joinLoops(stages: Item[][]): Item[][] {
     const run = stages.slice(first, end);
     if (run.length >= GROUP_MIN) joined.push([run.flat(2) as Item]);
     else joined.push(...run);
+  }
+  return joined;
+}
+
+/** Joins the rounds of a loop, in which the same stages follow each other. The last round may be incomplete. */
+function joinLoops(stages: Item[][]): Item[][] {
+  // The number of parallel steps with one name may differ between rounds.
+  const shapes = stages.map((stage) => [...new Set(stage.map(([step]) => keyOf(step)))].sort().join("\n"));
+  const joined: Item[][] = [];
+  for (let first = 0; first < stages.length;) {
+    let [end, rounds] = [first + 1, 0];
+    for (let length = 1; length <= ROUND_STAGES_MAX; length++) {
+      let last = first + length;
+      while (last < shapes.length && shapes[last] === shapes[last - length]) last++;
+      if (last > end && last - first >= Math.max(LOOP_STAGES_MIN, ROUNDS_MIN * length))
+        [end, rounds] = [last, Math.ceil((last - first) / length)];
+    }
+    if (rounds === 0) joined.push(stages[first]!);
+    else {
+      const steps = stages.slice(first, end).flat(2);
+      joined.push([Object.assign(steps.sort((a, b) => a.index - b.index) as Item, { rounds })]);
+    }
+    first = end;
   }
   return joined;
 }
@@ -166,6 +206,9 @@ export function othersInWords({ open, completed, retried, abandoned }: Tally): s
   return parts.flatMap(([many, words]) => (many > 0 ? [`${count(many)} ${words}`] : [])).join(", ");
 }
 
+/** Returns whether a step is a timer between the other steps of a loop. */
+const isPause = (step: RunStep, group: RunStep[]) => step.kind === "timer" && "rounds" in group;
+
 /** Number of the failed and of the running steps that a group shows before all others. */
 const NOTABLE_MAX = 10;
 
@@ -180,7 +223,7 @@ export const notable = once((steps: RunStep[]): { steps: RunStep[]; slowest: Run
     return found;
   };
   const first = (state: RunStep["state"]) => steps.filter((step) => step.state === state).slice(0, NOTABLE_MAX);
-  const slowest = most(workOf, -1);
+  const slowest = most((step) => (isPause(step, steps) ? -1 : workOf(step)), -1);
   const chosen = [
     ...first("failed"),
     ...first("backing-off"),
@@ -227,6 +270,7 @@ export function density(steps: RunStep[], position: (time: number) => number, sl
     if (last + 1 < slices) changes[last + 1]! -= 1;
   };
   for (const step of steps) {
+    if (isPause(step, steps)) continue;
     for (const attempt of step.attempts) {
       const { from, to, queued = 0 } = timesOf(attempt, now);
       const first = slice(from + queued);

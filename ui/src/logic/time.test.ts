@@ -22,6 +22,7 @@ test("an age has one unit and a direction", () => {
   expect(relative(3 * 3_600_000, 0)).toBe("in 3 h");
   expect(relative(0, 47 * 3_600_000)).toBe("47 h ago");
   expect(relative(0, 9 * 86_400_000)).toBe("9 days ago");
+  expect(relative(14 * 86_400_000, 60_000)).toBe("in 14 days");
 });
 
 test("a moment is written out to the second, or to the millisecond", () => {

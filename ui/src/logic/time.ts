@@ -28,7 +28,8 @@ function two(ms: number, big: number, bigUnit: string, small: number, smallUnit:
 export function relative(at: number, now: number): string {
   const length = Math.abs(now - at);
   if (length < SECOND) return "now";
-  const words = oneUnit(length);
+  // Days are rounded to the nearest, so that a new 14-day timer is not due in 13.
+  const words = oneUnit(at > now && length >= 2 * DAY ? length + DAY / 2 : length);
   return at > now ? `in ${words}` : `${words} ago`;
 }
 

@@ -55,7 +55,7 @@ function Compared({ hub, a, b }: { hub: string; a: string; b: string }) {
 
 function Side({ hub, row }: { hub: string; row: OrchestrationRow }) {
   return (
-    <section className="stack">
+    <section className="card stack">
       <div>
         <h2 className="wrap">
           {row.name} {row.version && <span className="version">{row.version}</span>}
@@ -71,9 +71,9 @@ function Side({ hub, row }: { hub: string; row: OrchestrationRow }) {
           <Time at={row.createdAt} />
         </span>
       </div>
-      <p className="wrap">
+      <div className="wrap">
         <Latest row={row} />
-      </p>
+      </div>
     </section>
   );
 }

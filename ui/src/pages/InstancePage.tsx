@@ -13,11 +13,12 @@ import { InstanceFacts } from "../instance/InstanceFacts";
 import { InstanceHead } from "../instance/InstanceHead";
 import { type Tab, TABS } from "../logic/address";
 import { readable } from "../logic/json";
-import { count } from "../logic/numbers";
+import { count, plural } from "../logic/numbers";
 import { childOf, isSelected, type Row, rowsOf } from "../logic/rows";
 import { admits as admitsOf, isNarrowing, lastAttempt, type StepFilter } from "../logic/steps";
 import { ErrorNote, Loaded, Loading, trouble } from "../parts/ErrorNote";
 import { Search, Switch } from "../parts/Search";
+import { useShort } from "../parts/useNarrow";
 import { StepDrawer } from "../run/StepDrawer";
 import { useRevision } from "../run/useRevision";
 import { type Run, useRun } from "../run/useRun";
@@ -60,8 +61,10 @@ function Instance({ hub, instance }: { hub: string; instance: Orchestration }) {
     ...(instance.completedAt && { refetchInterval: false }),
   });
   const why = explained.data;
-  const run = useRun(hub, instance, why);
   const [filter, setFilter] = useState<StepFilter>({ text: "", onlyTrouble: false });
+  const applied = useDeferredValue(filter);
+  const matches = useMemo(() => (isNarrowing(applied) ? admitsOf(applied, readable) : undefined), [applied]);
+  const run = useRun(hub, instance, why, matches);
   const view = useView();
   const children = useMemo(() => run.tree.steps.get(id)?.items.filter(childOf) ?? [], [run.tree, id]);
   const hasSteps = tab === "timeline" || tab === "flow";
@@ -114,7 +117,10 @@ function Instance({ hub, instance }: { hub: string; instance: Orchestration }) {
         {tab === "timeline" && <ViewControls view={view} />}
       </div>
       {hasSteps ? (
-        <Steps run={run} filter={filter} view={view} isFlow={tab === "flow"} />
+        <>
+          <SearchProgress {...run.descendants} />
+          <Steps run={run} view={view} isFlow={tab === "flow"} />
+        </>
       ) : (
         <div className="sheet">
           {tab === "history" && <HistoryTab run={run} revision={revision} />}
@@ -129,36 +135,54 @@ function Instance({ hub, instance }: { hub: string; instance: Orchestration }) {
 }
 
 /** The timeline or the flow, with the drawer of the selected step. */
-function Steps({ run, filter: typed, view, isFlow }: { run: Run; filter: StepFilter; view: View; isFlow: boolean }) {
-  const { tree, extents, selection, selected } = run;
-  const filter = useDeferredValue(typed);
-  const admits = useMemo(() => (isNarrowing(filter) ? admitsOf(filter, readable) : undefined), [filter]);
+function Steps({ run, view, isFlow }: { run: Run; view: View; isFlow: boolean }) {
+  const { tree, extents, admits, selection, selected } = run;
+  // Below the timeline of a short window, the drawer would leave room for only a few rows.
+  const isBeside = useShort() || isFlow;
   const rows = useMemo(() => rowsOf(tree, { extents, admits, selection }), [tree, extents, admits, selection]);
   const drawer = selection && selected && (
-    <StepDrawer run={run} step={selected} selection={selection} neighbours={neighbours(rows, run)} isBeside={isFlow} />
+    <StepDrawer
+      run={run}
+      step={selected}
+      selection={selection}
+      neighbours={neighbours(rows, run)}
+      isBeside={isBeside}
+    />
   );
   if (rows.length === 0) return <div className="sheet">{withoutRows(run, admits !== undefined)}</div>;
-  if (isFlow) {
-    return (
-      <div className="split">
-        <Flow run={run} admits={admits} />
-        {drawer}
-      </div>
-    );
-  }
-  return (
+  const content = (
     <>
-      <Timeline run={run} rows={rows} view={view} />
+      {isFlow ? <Flow run={run} admits={admits} /> : <Timeline run={run} rows={rows} view={view} />}
       {drawer}
     </>
   );
+  return isBeside ? <div className="split">{content}</div> : content;
 }
 
-function withoutRows({ tree, instance }: Run, isFiltered: boolean) {
+/** Says that a search does not cover all sub-orchestrations yet. */
+function SearchProgress({ isLoading, unread, readMore }: Run["descendants"]) {
+  if (!isLoading && unread === 0) return null;
+  return (
+    <p className="search-progress soft small" role="status">
+      {isLoading ? (
+        "Searching sub-orchestrations…"
+      ) : (
+        <>
+          {plural(unread, "sub-orchestration was", "sub-orchestrations were")} not searched.{" "}
+          <button type="button" className="json-more small" onClick={readMore}>
+            Search more
+          </button>
+        </>
+      )}
+    </p>
+  );
+}
+
+function withoutRows({ tree, instance, descendants }: Run, isFiltered: boolean) {
   const error = tree.errors.get(tree.root);
   if (error !== undefined) return <ErrorNote error={new Error(error)} />;
   if (!tree.steps.has(tree.root)) return <Loading />;
-  if (isFiltered) return <p className="soft">No step matches. Closed sub-orchestrations are not searched.</p>;
+  if (isFiltered) return !descendants.isLoading && <p className="soft">No step matches.</p>;
   return <p className="soft">{instance.completedAt ? "Finished without running any steps." : "No steps yet."}</p>;
 }
 

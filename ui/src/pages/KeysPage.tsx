@@ -46,9 +46,11 @@ export function KeysPage() {
         {({ items }) => (
           <section className="stack">
             {isAnonymous && (
-              <p className="soft">
-                This server lets everyone do everything, with or without an API key. The setting{" "}
-                <code>auth.anonymous</code> changes that.
+              <p className="note warning">
+                <span>
+                  This server lets everyone do everything, with or without an API key. The setting{" "}
+                  <code>auth.anonymous</code> changes that.
+                </span>
               </p>
             )}
             {items.length === 0 ? (
@@ -82,6 +84,7 @@ function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: str
     {
       id: "name",
       title: "Name",
+      wide: true,
       value: (key) => key.name,
       cell: (key) => (
         <>
@@ -89,7 +92,7 @@ function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: str
         </>
       ),
     },
-    { id: "role", title: "Role", value: (key) => key.role, cell: (key) => key.role },
+    { id: "role", title: "Role", value: (key) => key.role, cell: (key) => <span className="tag">{key.role}</span> },
     {
       id: "hubs",
       title: "Task hubs",

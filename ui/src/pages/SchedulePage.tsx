@@ -47,10 +47,14 @@ export function SchedulePage() {
             ) : (
               <p className="soft">It has no runs yet, or they were purged.</p>
             )}
-            <div className="stack">
-              <Settings hub={hub} schedule={schedule} />
-              <PayloadView title="Input" payload={schedule.orchestrationInput} />
-            </div>
+            {schedule.external ? (
+              <p className="note">This schedule is in the worker’s large payload store, which Longhaul cannot read.</p>
+            ) : (
+              <div className="stack">
+                <Settings hub={hub} schedule={schedule} />
+                <PayloadView title="Input" payload={schedule.orchestrationInput} />
+              </div>
+            )}
           </div>
         )}
       </Loaded>

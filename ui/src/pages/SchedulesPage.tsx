@@ -92,7 +92,7 @@ function scheduleColumns(hub: string, ask: (asked: Asked) => void): Column<Sched
       id: "interval",
       title: "Interval",
       value: (schedule) => schedule.intervalSeconds,
-      cell: (schedule) => interval(schedule.intervalSeconds),
+      cell: (schedule) => (schedule.external ? "–" : interval(schedule.intervalSeconds)),
     },
     {
       id: "runs",

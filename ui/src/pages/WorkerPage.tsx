@@ -49,7 +49,7 @@ export function WorkerPage() {
                   Work items are unavailable: a partition has not responded, or the upgrade is not finished.
                 </p>
               ) : running.length === 0 ? (
-                streams.length > 0 && <p className="soft">It has no work items.</p>
+                streams.length > 0 && <p className="soft">This worker is idle.</p>
               ) : (
                 <DataTable
                   label="Running now"
@@ -96,27 +96,36 @@ function Failures({
 
 function Stream({ stream }: { stream: Worker }) {
   return (
-    <dl className="facts">
-      <Fact name="SDK">
-        <span className="wrap">{stream.sdk ?? "unknown"}</span>
-      </Fact>
-      <Fact name="Connected">
-        <Time at={stream.connectedAt} />, from <span className="mono wrap">{stream.address}</span> to node{" "}
-        {stream.nodeName ?? stream.node}
-        {stream.subject !== undefined && <span className="wrap">, as {stream.subject}</span>}
-        {stream.draining && <span className="suspended">; it is shutting down</span>}
-      </Fact>
-      {KINDS.map(([kind, list, title]) => (
-        <Fact key={kind} name={title}>
-          <Slots {...stream.slots[kind]} />
-          {stream.slots[kind].total > 0 && (
-            <p className="soft wrap">
-              {stream.filters ? stream.filters[list].map(filterText).join(", ") || "none" : "all names"}
-            </p>
-          )}
+    <>
+      <div className="worker-slots">
+        {KINDS.map(([kind, list, title]) => (
+          <section key={kind} className="card" aria-label={title}>
+            <header>
+              <h2 className="grow">{title}</h2>
+              <Slots {...stream.slots[kind]} />
+            </header>
+            {stream.slots[kind].total > 0 && (
+              <p className="soft wrap">
+                {stream.filters
+                  ? stream.filters[list].map(filterText).join(", ") || "Accepts none"
+                  : "Accepts all names"}
+              </p>
+            )}
+          </section>
+        ))}
+      </div>
+      <dl className="facts">
+        <Fact name="SDK">
+          <span className="wrap">{stream.sdk ?? "unknown"}</span>
         </Fact>
-      ))}
-    </dl>
+        <Fact name="Connected">
+          <Time at={stream.connectedAt} />, from <span className="mono wrap">{stream.address}</span> to node{" "}
+          {stream.nodeName ?? stream.node}
+          {stream.subject !== undefined && <span className="wrap">, as {stream.subject}</span>}
+          {stream.draining && <span className="suspended">; it is shutting down</span>}
+        </Fact>
+      </dl>
+    </>
   );
 }
 

@@ -1,6 +1,7 @@
 /** A failure and its causes, outermost first, each with a collapsed stack trace. */
 import type { Failure } from "../api/types";
 import { Copy } from "./Copy";
+import { StackTrace } from "./StackTrace";
 
 export function FailureChain({ failure }: { failure: Failure }) {
   const chain = causes(failure);
@@ -16,12 +17,7 @@ export function FailureChain({ failure }: { failure: Failure }) {
             <Copy text={() => asText(one)} what="failure" />
           </div>
           <p className="failure-message">{one.message}</p>
-          {one.stackTrace && (
-            <details>
-              <summary>Stack trace</summary>
-              <pre tabIndex={0}>{one.stackTrace}</pre>
-            </details>
-          )}
+          {one.stackTrace && <StackTrace trace={one.stackTrace} />}
           {one.properties && Object.keys(one.properties).length > 0 && (
             <dl className="facts">
               {Object.entries(one.properties).map(([key, value]) => (

@@ -15,6 +15,7 @@ import { ErrorNote } from "../parts/ErrorNote";
 import { asText, causes } from "../parts/FailureChain";
 import { InstanceLink, WorkerLink } from "../parts/Links";
 import { PayloadView } from "../parts/PayloadView";
+import { StackTrace } from "../parts/StackTrace";
 import { Sign } from "../parts/Status";
 import { Clock, Time } from "../parts/Time";
 import { useEnd } from "../parts/useNow";
@@ -107,17 +108,17 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
               <span className="faint grow">of attempt {count(step.attempts.indexOf(attempt) + 1)}</span>
               <Copy text={() => failure.map(asText).join("\n")} what="error" />
             </header>
-            <pre tabIndex={0}>
+            <div className="errors" tabIndex={0}>
               {failure.map(({ type, message, stackTrace }, depth) => (
-                <span key={depth}>
-                  <span className={depth === 0 ? "failed" : undefined}>
-                    {depth > 0 && "\nwrapped in "}
-                    <b>{type}:</b> {message}
-                  </span>
-                  {stackTrace && `\n${stackTrace}`}
-                </span>
+                <div key={depth}>
+                  <pre className={depth === 0 ? "failed" : undefined}>
+                    {depth > 0 && "wrapped in "}
+                    <b>{type.replace(/^builtins\./, "")}:</b> {message}
+                  </pre>
+                  {stackTrace && <StackTrace trace={stackTrace} isMain={depth === 0} />}
+                </div>
               ))}
-            </pre>
+            </div>
           </section>
         ) : (
           hasPayloads && (

@@ -4,8 +4,9 @@ import { getRouteApi } from "@tanstack/react-router";
 import { useCallback, useMemo, useState } from "react";
 import { orchestration, pending, SOON, steps } from "../api/queries";
 import type { Orchestration, Pending, PendingItem, RunStep, Steps, Why } from "../api/types";
-import { childOf, type Extent, type Selection, type Tree } from "../logic/rows";
+import { childOf, childrenWith, type Extent, type Selection, type Tree } from "../logic/rows";
 import { hasEvent, isOpen, lastAttempt } from "../logic/steps";
+import { type Descendants, useDescendants } from "./useDescendants";
 
 const route = getRouteApi("/hubs/$hub/orchestrations/$id");
 
@@ -13,6 +14,9 @@ export interface Run {
   hub: string;
   instance: Orchestration;
   tree: Tree;
+  /** Tests whether a step matches the search, or leads to a match. Absent if there is no search. */
+  admits: ((step: RunStep) => boolean) | undefined;
+  descendants: Descendants;
   toggleChild: (id: string) => void;
   extents: ReadonlyMap<string, Extent>;
   setExtent: (group: string, extent: Extent) => void;
@@ -31,7 +35,7 @@ export interface Run {
 const dataAndErrors = (results: UseQueryResult<Steps>[]) => results.map(({ data, error }) => data ?? error?.message);
 const dataOf = (results: UseQueryResult<Pending>[]) => results.map(({ data }) => data);
 
-export function useRun(hub: string, instance: Orchestration, why: Why | undefined): Run {
+export function useRun(hub: string, instance: Orchestration, why: Why | undefined, matches: Run["admits"]): Run {
   const root = instance.instanceId;
   const search = route.useSearch();
   const navigate = route.useNavigate();
@@ -64,7 +68,7 @@ export function useRun(hub: string, instance: Orchestration, why: Why | undefine
     })),
     combine: dataAndErrors,
   });
-  const tree = useMemo((): Tree => {
+  const opened = useMemo((): Tree => {
     const entries = ids.map((id, place) => [id, read[place]] as const);
     return {
       root,
@@ -73,6 +77,16 @@ export function useRun(hub: string, instance: Orchestration, why: Why | undefine
       open: new Set(ids),
     };
   }, [root, ids, read]);
+  const descendants = useDescendants(hub, instance, opened.steps.get(root), matches !== undefined);
+  // A search opens the sub-orchestrations that have matches, unless the user has closed them.
+  const [tree, admits] = useMemo((): [Tree, Run["admits"]] => {
+    if (!matches || !descendants.steps) return [opened, matches];
+    const all = new Map([...descendants.steps, ...opened.steps]);
+    const found = childrenWith(all, root, matches);
+    const open = new Set([...opened.open, ...[...found].filter((id) => toggled.get(id) !== false)]);
+    const shown = new Map([...all].filter(([id]) => open.has(id)));
+    return [{ ...opened, steps: shown, open }, (step) => matches(step) || found.has(childOf(step) ?? "")];
+  }, [root, opened, descendants.steps, matches, toggled]);
   const work = useQueries({
     queries: ids.map((id) => pending(hub, id, isLive && (tree.steps.get(id)?.items.some(isOpen) ?? false))),
     combine: dataOf,
@@ -98,6 +112,8 @@ export function useRun(hub: string, instance: Orchestration, why: Why | undefine
     hub,
     instance,
     tree,
+    admits,
+    descendants,
     toggleChild: (id) => setToggled(new Map(toggled).set(id, !tree.open.has(id))),
     extents,
     setExtent: (group, extent) => setExtents(new Map(extents).set(group, extent)),

@@ -35,7 +35,10 @@ export function ScheduleButtons({
   ask: (asked: Asked) => void;
   tiny?: boolean;
 }) {
-  const verbs = ["run", "edit", schedule.actions.resume.allowed ? "resume" : "pause", "delete"] as const;
+  // Running and editing need the settings, which the server cannot read if they are stored externally.
+  const verbs = schedule.external
+    ? (["pause", "resume", "delete"] as const)
+    : (["run", "edit", schedule.actions.resume.allowed ? "resume" : "pause", "delete"] as const);
   return verbs.map((verb) => (
     <ChangeButton
       key={verb}

@@ -21,7 +21,7 @@ export function ScheduleState({ schedule }: { schedule: Schedule }) {
   return (
     <span className="pill" data-tone={tone}>
       <Sign tone={tone} />
-      {schedule.status}
+      {schedule.external ? "Stored externally" : schedule.status}
       {failures > 0 && (failures === 1 ? ", last run failed" : `, last ${failures} failed`)}
     </span>
   );

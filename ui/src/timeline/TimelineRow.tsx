@@ -64,7 +64,7 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
           onClick={() => run.select(selected ? undefined : { instanceId, event: step.index })}
         >
           <StateSign state={stateOf(step, run.isCause(instanceId, step), live)} />
-          <Title className="clip">{titleOf(step)}</Title>
+          <Title className="clip title">{titleOf(step)}</Title>
           {step.displayName !== undefined && <span className="faint small clip">{step.name}</span>}
           {step.kind === "entity" && <span className="faint small clip">{step.attempts[0]?.instanceId}</span>}
           {step.number !== undefined && <span className="faint small">#{step.number}</span>}

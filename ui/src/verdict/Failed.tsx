@@ -11,6 +11,7 @@ import { causes, FailureChain } from "../parts/FailureChain";
 import { InstanceLink } from "../parts/Links";
 import { Part } from "../parts/Prose";
 import { useObstacle } from "../parts/useObstacle";
+import { OtherFailures } from "./OtherFailures";
 import { ErrorText, Verdict } from "./Verdict";
 
 interface Props {
@@ -59,7 +60,12 @@ export function Failed({ hub, instance, why, steps }: Props) {
               : isOwn && " in its own code"}
         </>
       }
-      evidence={error !== undefined && <ErrorText error={error} />}
+      evidence={
+        <>
+          {error !== undefined && <ErrorText error={error} />}
+          {why?.otherFailedSteps && <OtherFailures hub={hub} id={id} steps={why.otherFailedSteps} />}
+        </>
+      }
       effect={
         <>
           {mismatch ? (

@@ -19,7 +19,9 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
   if (!first || why.reasons.every(isUneventful)) return null;
   const last = why.chain?.at(-1);
   const [cause, causeId] = last?.reason ? [last.reason, last.instanceId] : [first, id];
-  const [before, name, after] = headingOf(cause);
+  // The server cannot tell a sleep from a wait with a deadline. It then adds the second possibility to the timer's text.
+  const mayBeDeadline = cause.kind === "timer" && (last?.reason ? last.text : why.summary) !== cause.text;
+  const [before, name, after] = mayBeDeadline ? ["Waiting for an event or a timer"] : headingOf(cause);
   const rest = others.filter((reason) => reason.advice || !why.summary.includes(reason.text));
   const summary = (
     <p className="why-summary soft">

@@ -49,7 +49,7 @@ test(`${HOSTILE.length} orchestrations with such texts`, { timeout: 900_000 }, a
       await page.locator(".crumbs .here", { hasText: /hostile-\d+/.exec(id)![0] }).waitFor();
       await page.locator(step, { hasText: text }).first().waitFor();
       await page.locator(".verdict code").first().waitFor();
-      await page.locator(".drawer pre .failed").waitFor();
+      await page.locator(".drawer pre.failed").waitFor();
       await isHarmless(page);
     }
   }
