@@ -263,7 +263,8 @@ impl Session<'_> {
 
     fn ask_to_continue(&mut self, what: &str) -> io::Result<()> {
         self.clear_bar();
-        write!(self.progress, "{}. Continue? [y/N] ", one_line(what))
+        let stop = if what.ends_with('?') { "" } else { "." };
+        write!(self.progress, "{}{stop} Continue? [y/N] ", one_line(what))
     }
 }
 

@@ -15,6 +15,7 @@ pub mod fields;
 mod framing;
 pub mod progress;
 pub mod read;
+pub mod retries;
 pub(crate) mod steps;
 pub mod wire;
 

@@ -11,6 +11,7 @@ pub use condition::Condition;
 
 use crate::attention::Selector;
 use crate::history::failure;
+use crate::history::retries::LastError;
 use crate::instance::{Instance, Status, Tags};
 use crate::query::{Span, StatusSet, TimePosition};
 use crate::view::InstanceView;
@@ -187,9 +188,26 @@ impl InstanceSearch {
         }
     }
 
-    /// Returns whether the search selects an instance.
+    /// Returns whether some condition [needs the history](Condition::needs_history) of each instance.
+    #[must_use]
+    pub fn needs_history(&self) -> bool {
+        self.conditions.iter().any(Condition::needs_history)
+    }
+
+    /// Returns whether the search selects an instance that is not retrying a step.
     #[must_use]
     pub fn admits(&self, id: &InstanceId, instance: &Instance) -> bool {
+        self.admits_with(id, instance, &[])
+    }
+
+    /// Returns whether the search selects an instance with these last errors.
+    #[must_use]
+    pub fn admits_with(
+        &self,
+        id: &InstanceId,
+        instance: &Instance,
+        last_errors: &[LastError],
+    ) -> bool {
         let parent = instance.parent.as_ref();
         let traits = Traits {
             id,
@@ -203,15 +221,18 @@ impl InstanceSearch {
             parent: parent.map(|parent| &parent.instance),
             custom_status: instance.custom_status.as_deref(),
             input: instance.input.as_deref(),
+            last_errors,
         };
         self.admits_all(&traits) && self.conditions.iter().all(|it| it.holds(&traits))
     }
 
     /// Returns whether the search selects an instance of which only the view is at hand. The view must have its input.
+    /// Conditions that need the history count as met.
     #[must_use]
     pub fn admits_view(&self, view: &InstanceView) -> bool {
         let traits = Traits::of(view);
-        self.admits_all(&traits) && self.conditions.iter().all(|it| it.holds(&traits))
+        let is_met = |it: &Condition| it.needs_history() || it.holds(&traits);
+        self.admits_all(&traits) && self.conditions.iter().all(is_met)
     }
 
     /// Returns whether the search selects a view from a [`SearchPage`]. Conditions that [need the
@@ -265,6 +286,7 @@ struct Traits<'a> {
     parent: Option<&'a InstanceId>,
     custom_status: Option<&'a [u8]>,
     input: Option<&'a [u8]>,
+    last_errors: &'a [LastError],
 }
 
 impl<'a> Traits<'a> {
@@ -281,6 +303,7 @@ impl<'a> Traits<'a> {
             parent: view.parent.as_ref(),
             custom_status: view.custom_status.as_deref(),
             input: view.input.as_deref(),
+            last_errors: &[],
         }
     }
 

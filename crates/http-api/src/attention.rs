@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 
 use longhaul_engine::InstanceView;
 use longhaul_engine::attention::{Flag, Summary};
-use longhaul_http_types::{Attention, OrchestrationRow, RowAttention, Time};
+use longhaul_engine::cause::Cause;
+use longhaul_engine::history::retries;
+use longhaul_http_types::{Attention, LastError, OrchestrationRow, RowAttention, Time};
 use longhaul_proto::admin::v1::Work;
 use longhaul_types::HubId;
 use longhaul_work_reports::attention::{groups, reason};
@@ -39,16 +41,28 @@ pub(crate) fn shown(
     }
 }
 
-/// Converts instances to the rows of a list, each with its reason for attention.
+/// Converts instances to the rows of a list, each with its reason for attention and its last error.
 pub(crate) async fn rows(dashboard: &Dashboard, views: &[InstanceView]) -> Vec<OrchestrationRow> {
     let live = views.iter().filter(|view| !view.status.is_terminal());
     let keys = Vec::from_iter(live.map(|view| view.key.clone()));
-    let flags = dashboard.router().flags(&keys).await;
+    let router = dashboard.router();
+    let (flags, errors) = tokio::join!(router.flags(&keys), router.last_errors(&keys));
     let row = |view: &InstanceView| OrchestrationRow {
         attention: flags.get(&view.key).map(of_row),
+        last_error: errors.get(&view.key).map(last_error),
         ..render::row(view)
     };
     views.iter().map(row).collect()
+}
+
+fn last_error(error: &retries::LastError) -> LastError {
+    let cause = Cause::of(&error.failure).map(|it| it.in_short());
+    LastError {
+        step: error.step.to_string(),
+        failures: error.failures,
+        at: render::time(error.at),
+        cause: cause.unwrap_or_default(),
+    }
 }
 
 fn of_row(flag: &Flag) -> RowAttention {

@@ -46,8 +46,10 @@ mod schedule;
 mod search;
 mod state;
 mod steps;
+mod unmatched;
 mod versions;
 mod why;
+mod wrong_hub;
 
 pub use access::Exposure;
 pub use accounts::{AccountError, Accounts, JobChange, OverTls};

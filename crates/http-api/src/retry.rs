@@ -1,14 +1,19 @@
 //! Retries now: fires the timers with which steps back off, offers parked and held work to workers, and forces a turn on request.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use longhaul_dispatch::{ItemStatus, NextMismatch};
 use longhaul_engine::attention::Reason;
+use longhaul_engine::history::Frames;
+use longhaul_engine::history::read::{Stored, read, time_of};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_http_types::{ErrorCode, Phrase, Retried, Time, phrase};
 use longhaul_partition::Awaited;
 use longhaul_types::Feature;
 
 use crate::refusal::Refusal;
+use crate::render;
 use crate::state::Dashboard;
 use crate::steps::Run;
 
@@ -21,8 +26,8 @@ pub(crate) enum Timers {
     /// Those that continue the pauses of a retry policy. With a time, only those created until then, so that a repeated request does
     /// not end the next pause, too.
     OfPolicies(Option<Time>),
-    /// All that follow a failure. The code may have handled it, and sleep for another reason.
-    AfterAnyFailure,
+    /// All that follow a failure. The code may have handled it, and sleep for another reason. The time limits them likewise.
+    AfterAnyFailure(Option<Time>),
 }
 
 /// Retries the work of an instance or entity that waits for another attempt.
@@ -206,9 +211,16 @@ fn pauses(runs: Vec<Bytes>, timers: Timers) -> (Vec<i32>, Option<Phrase>) {
         mut after_failures,
         policy_timers,
         ..
-    } = Run::of(runs);
-    let Timers::OfPolicies(until) = timers else {
-        return (after_failures.into_keys().collect(), None);
+    } = Run::of(runs.clone());
+    let until = match timers {
+        Timers::OfPolicies(until) => until,
+        Timers::AfterAnyFailure(until) => {
+            let mut ids = BTreeSet::from_iter(after_failures.into_keys());
+            for id in until.map_or_else(Vec::new, |it| timers_created_after(runs, it)) {
+                ids.remove(&id);
+            }
+            return (Vec::from_iter(ids), None);
+        }
     };
     let mut chosen = Vec::new();
     for (id, created) in policy_timers {
@@ -221,11 +233,21 @@ fn pauses(runs: Vec<Bytes>, timers: Timers) -> (Vec<i32>, Option<Phrase>) {
     (chosen, uncertain.map(Phrase::name))
 }
 
+/// Returns the action IDs of the timers that were created after a time.
+fn timers_created_after(runs: Vec<Bytes>, time: Time) -> Vec<i32> {
+    let events = runs.into_iter().flat_map(Frames::new).flatten();
+    let later = events.filter_map(|event| match read(&event) {
+        Stored::TimerCreated(id, _) if render::time(time_of(&event)?) > time => Some(id),
+        _ => None,
+    });
+    later.collect()
+}
+
 fn nothing_waits(uncertain: Option<Phrase>) -> Refusal {
     let refusal = |message| Refusal::new(ErrorCode::FailedPrecondition, message);
     match uncertain {
         Some(name) => refusal(
-            "its timer follows a failure, but is not known to be the backoff before a retry",
+            "its timer follows a failure, but is not known to be the backoff before a retry, so it only fires if you force it",
         )
         .about("force")
         .hint(phrase!(
@@ -234,5 +256,39 @@ fn nothing_waits(uncertain: Option<Phrase>) -> Refusal {
         )),
         None => refusal("the instance has no step waiting for a retry, and no parked or held work")
             .hint("check what the instance is waiting for; if a sub-orchestration is the cause, retry that one"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use longhaul_engine::history::{event, frame};
+    use longhaul_engine::instance::Tags;
+    use longhaul_types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_forced_job_fires_a_first_backoff_unless_it_began_after_the_plan() {
+        let at = |seconds| Timestamp { seconds, nanos: 0 };
+        let mut run = BytesMut::new();
+        for event in [
+            event::orchestrator_started(at(1)),
+            event::task_scheduled(1, at(1), "Charge", None, None, None, &Tags::new()),
+            event::orchestrator_started(at(5)),
+            event::task_failed(at(5), 1, &event::failure_details("Error", "503")),
+            event::timer_created(2, at(5), at(3_605)),
+        ] {
+            frame(&mut run, &event);
+        }
+        let run = run.freeze();
+        for (timers, fired) in [
+            (Timers::OfPolicies(None), vec![]),
+            (Timers::AfterAnyFailure(None), vec![2]),
+            (Timers::AfterAnyFailure(Some(Time::new(6, 0))), vec![2]),
+            (Timers::AfterAnyFailure(Some(Time::new(4, 0))), vec![]),
+        ] {
+            assert_eq!(pauses(vec![run.clone()], timers).0, fired, "{timers:?}");
+        }
     }
 }

@@ -10,7 +10,7 @@ use longhaul_engine::query::{Span, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_routing::{Router, share_of};
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{Feature, HubId, InstanceId};
 
 use crate::filter::Filter;
 use crate::refusal::Refusal;
@@ -36,6 +36,7 @@ pub(crate) async fn search(
     beyond: Option<TimePosition>,
     limit: usize,
 ) -> Result<Found, Refusal> {
+    check_supported(router, wanted)?;
     let homes = router.all();
     let share = share_of(limit, homes.len());
     let asked = homes
@@ -64,6 +65,19 @@ pub(crate) async fn search(
         }
     }
     Ok(merge(pages, wanted.order, direction, limit))
+}
+
+/// Rejects a search that some node of the cluster cannot run yet.
+fn check_supported(router: &Router, wanted: &InstanceSearch) -> Result<(), Refusal> {
+    if wanted.needs_history() {
+        let required = router.require(Feature::LastErrors);
+        required.map_err(|it| {
+            Refusal::from(it)
+                .about("q")
+                .hint("until then, leave out the term `last-error`")
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns for each partition how many further matches of it can be among the first `limit`.
@@ -131,15 +145,16 @@ pub(crate) async fn only(
     id: &InstanceId,
     wanted: &InstanceSearch,
 ) -> Result<Option<InstanceView>, Refusal> {
+    check_supported(router, wanted)?;
     let key = InstanceKey::new(wanted.hub, id.clone());
     let client = router.client(&key);
     let Some(view) = client.view(&key).await?.filter(|it| wanted.admits_view(it)) else {
         return Ok(None);
     };
-    if wanted.attention.terms.is_empty() {
+    if wanted.attention.terms.is_empty() && !wanted.needs_history() {
         return Ok(Some(view));
     }
-    // Only a search at the leader decides about flags. Of the ids with this prefix, the id itself comes first.
+    // Only a search at the leader decides about flags and last errors. Of the ids with this prefix, the id itself comes first.
     let around = InstanceSearch {
         created: Span {
             from: Some(view.created_at),
@@ -147,6 +162,7 @@ pub(crate) async fn only(
         },
         id_prefix: id.as_str().to_owned(),
         attention: wanted.attention.clone(),
+        conditions: wanted.conditions.clone(),
         ..InstanceSearch::all_of(wanted.hub)
     };
     // With a limit of one, the leader would not see the end of the span, and list all flagged instances if this one is not.

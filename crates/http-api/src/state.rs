@@ -405,7 +405,7 @@ impl Dashboard {
             hub.name
         ))
         .about("id")
-        .hint("it was never started, or has been purged")
+        .hint("check the ID and the task hub; the instance may also have been purged")
     }
 
     /// Returns the SDK service.

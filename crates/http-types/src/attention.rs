@@ -69,6 +69,19 @@ pub struct RowAttention {
     pub since: Time,
 }
 
+/// The last failure of an activity or sub-orchestration that an instance is retrying.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LastError {
+    /// Name of the activity or sub-orchestration.
+    pub step: String,
+    /// Number of its failed attempts.
+    pub failures: u32,
+    /// Time at which the last attempt failed.
+    pub at: Time,
+    /// Beginning of the innermost error of that attempt.
+    pub cause: String,
+}
+
 /// Why an instance needs attention. If several reasons apply, the first one is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]

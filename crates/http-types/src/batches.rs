@@ -84,6 +84,9 @@ pub struct BatchRequest {
     /// For `retry`: whether to give up on work that is held because of a code mismatch. Only that work is retried, and it fails if the
     /// worker's code still does not match. Instances without such work are skipped. Default: `false`.
     pub no_hold: Option<bool>,
+    /// For `retry`: whether to fire every timer that follows a failure, even if it is not known to be a retry backoff. Steps that
+    /// have failed only once or twice usually need this. Default: `false`.
+    pub force: Option<bool>,
     /// IDs of the instances, instead of a filter; at most 1,000.
     pub instance_ids: Option<Vec<String>>,
     /// Whether to return only a plan, without changing anything.
@@ -138,6 +141,8 @@ pub struct Batch {
     pub from: Option<String>,
     /// For `retry`: `true` if the job gives up on held work. Absent otherwise.
     pub no_hold: Option<bool>,
+    /// For `retry`: `true` if the job fires every timer that follows a failure. Absent otherwise.
+    pub force: Option<bool>,
     /// Parsed filter that selects the instances; absent if they were listed by ID.
     pub terms: Option<Vec<Term>>,
     /// Number of instances that were listed by ID; absent if a filter selects them.

@@ -43,7 +43,7 @@ pub use access::{
 pub use agents::{
     AGENT_PREFIX, AgentMessage, AgentMessageRequest, AgentSession, Tokens, ToolCall, Transcript,
 };
-pub use attention::{Attention, AttentionGroup, AttentionReason, RowAttention};
+pub use attention::{Attention, AttentionGroup, AttentionReason, LastError, RowAttention};
 pub use backup::{BackupStatus, BaseRenewal, SealState};
 pub use batches::{
     Batch, BatchAction, BatchFailure, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts,
@@ -78,8 +78,8 @@ pub use orchestrations::{
     TerminateRequest,
 };
 pub use overview::{
-    FailingName, Finding, Health, NameSummary, OldestWork, Overview, OverviewPoint, Series,
-    Severity,
+    FailingName, Finding, Health, Latencies, NameSummary, OldestWork, Overview, OverviewPoint,
+    Series, Severity,
 };
 pub use path::encoded;
 pub use phrase::{PartKind, Phrase, PhrasePart, Piece};

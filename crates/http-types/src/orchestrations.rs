@@ -7,7 +7,7 @@ use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use crate::json_text::JsonText;
-use crate::{ActionPermit, Failure, Payload, RowAttention, Status, Time, WorkerRef};
+use crate::{ActionPermit, Failure, LastError, Payload, RowAttention, Status, Time, WorkerRef};
 
 /// One page of the instances that match a filter.
 #[skip_serializing_none]
@@ -42,6 +42,10 @@ pub struct Term {
     /// Present if the term may not have been interpreted as intended. Explains how to write it
     /// unambiguously.
     pub warning: Option<String>,
+    /// Present if the term is an exclusion that matches none of the instances that the other terms select. Suggests a spelling
+    /// that does, if there is one. Batch plans and new batch jobs check their first 32 exclusions. The first page of a list
+    /// reports only likely misspellings.
+    pub unmatched: Option<String>,
 }
 
 /// A field that filters can test.
@@ -64,6 +68,9 @@ pub enum Field {
     Ended,
     /// Text in the error of a failed instance.
     Error,
+    /// Text in the last error of a step that is being retried.
+    #[serde(rename = "last-error")]
+    LastError,
     /// Cause of a failed instance.
     Cause,
     /// Reason why the instance needs attention.
@@ -113,6 +120,8 @@ pub struct OrchestrationRow {
     pub cause: Option<String>,
     /// Why the instance needs attention, if it does.
     pub attention: Option<RowAttention>,
+    /// The most recent error of a step that the instance is retrying, from the first failure on.
+    pub last_error: Option<LastError>,
 }
 
 /// An instance with its payloads.

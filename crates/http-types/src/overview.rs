@@ -19,6 +19,8 @@ pub struct Overview {
     pub now: OverviewPoint,
     /// Metrics over the requested period.
     pub series: Series,
+    /// Latencies of all work items in `series`. Absent before release 0.5.
+    pub latencies: Option<Latencies>,
     /// Orchestrations and activities with the most failures in the requested period, at most 10.
     pub failing: Vec<FailingName>,
     /// Up to 10 causes of orchestration failures in the requested period, most frequent first. They
@@ -37,6 +39,24 @@ pub struct Overview {
     /// running or that finished in the requested period. Absent while any node runs a release that
     /// does not count by name.
     pub names: Option<Vec<NameSummary>>,
+}
+
+/// Latency percentiles over a whole period, in milliseconds. They are absent if it had no work items.
+#[skip_serializing_none]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Latencies {
+    /// Queue time: 50th percentile.
+    #[serde(rename = "dispatchP50Ms")]
+    pub dispatch_p50_ms: Option<f64>,
+    /// Queue time: 99th percentile.
+    #[serde(rename = "dispatchP99Ms")]
+    pub dispatch_p99_ms: Option<f64>,
+    /// Execution time: 50th percentile.
+    #[serde(rename = "turnaroundP50Ms")]
+    pub turnaround_p50_ms: Option<f64>,
+    /// Execution time: 99th percentile.
+    #[serde(rename = "turnaroundP99Ms")]
+    pub turnaround_p99_ms: Option<f64>,
 }
 
 /// Metrics for one orchestration name in one task hub.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use longhaul_dispatch::report;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{Stored, read};
+use longhaul_engine::history::retries::LastError;
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView, Status, TableFault, Tables};
@@ -56,6 +57,18 @@ impl Partition {
             snapshot.search(&wanted, direction, beyond.as_ref(), limit)
         })
         .await
+    }
+
+    /// Returns the most recent error of each of these instances that is retrying a step.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn last_errors(
+        &self,
+        keys: Vec<InstanceKey>,
+    ) -> Result<Vec<(InstanceKey, LastError)>, ReadError> {
+        self.read_snapshot(move |snapshot| snapshot.last_errors(keys))
+            .await
     }
 
     /// Returns the number of instances of a hub by status, without statuses that no instance has. The partition keeps

@@ -10,6 +10,7 @@ pub(crate) mod history;
 mod holders;
 pub(crate) mod hubs;
 pub(crate) mod instances;
+mod last_errors;
 mod open;
 mod pages;
 mod parked;
@@ -147,6 +148,7 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::BrowseEnded(it) => of::<queries::Search>((it, Order::Ended)),
         Request::Attention(it) => of::<attention::Summarize>(it),
         Request::Flags(it) => of::<attention::ReadFlags>(it),
+        Request::LastErrors(it) => of::<last_errors::ReadLastErrors>(it),
         Request::Count(it) => of::<hubs::Count>(it),
         Request::CountOpen(it) => of::<open::CountOpen>(it),
         Request::Load(it) => of::<hubs::GetLoad>(it),

@@ -168,6 +168,12 @@ features! {
         "If an instance failed while it was being suspended, its rewind repeats a step until you suspend and resume the instance.";
     ForcedTurns: 8, Catalog, "replay an instance on request",
         "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
+    LastErrors: 8, Links, "search by last error",
+        "The `last-error` [filter](filters.md) is rejected, and lists do not show the errors of steps that are being retried.";
+    ForcedBatchRetries: 8, Catalog, "force retries in a batch job",
+        "[`batch create --op retry --force`](../operate/attention.md#retry-after-an-outage) is unavailable.";
+    HandledEvents: 8, Catalog, "record that an event changed the custom status",
+        "An external event that only changes the custom status is reported as [`ignored-event`](../operate/attention.md#reasons).";
     SearchIndex: 8, Catalog, "index instances by name and tag",
         "Searches by name or tag scan all instances.";
     CodeMismatchHolds: 8, Catalog, "hold work on a code mismatch",

@@ -89,6 +89,11 @@ pub struct CreateArgs {
     #[arg(long)]
     no_hold: bool,
 
+    /// With --op retry, fire every timer that follows a failure, even if it is not known to be a retry backoff. Steps that have
+    /// failed only once or twice usually need this
+    #[arg(long, conflicts_with = "no_hold")]
+    force: bool,
+
     /// Also apply the action to sub-orchestrations of the selected instances
     #[arg(long)]
     recursive: bool,
@@ -130,7 +135,7 @@ enum Op {
     Rewind,
     /// Delete finished instances and their histories
     Purge,
-    /// Immediately retry repeatedly failing steps, and parked or held work items
+    /// Immediately retry steps that are in backoff, and parked or held work items
     Retry,
 }
 
@@ -225,6 +230,11 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     if args.no_hold && args.op != Op::Retry {
         return Err(Failure::mistyped("--no-hold requires --op retry"));
     }
+    if args.force && args.op != Op::Retry {
+        return Err(Failure::mistyped(
+            "--force requires --op retry; to skip the confirmation, use --yes",
+        ));
+    }
     let listed = args.ids_from.as_deref().map(ids_in).transpose()?;
     let api = Api::open_hub(&args.target)?;
     let output = args.target.target.output;
@@ -244,6 +254,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         new_instance_ids: args.same_id.then_some(false),
         from: args.from,
         no_hold: args.no_hold.then_some(true),
+        force: args.force.then_some(true),
         as_of: None,
         at_most: None,
         dry_run: Some(true),
@@ -260,7 +271,17 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         // `--yes` confirms the filter as the user has meant it, which the server may doubt.
         let plan: BatchPlan = api.post(&path, &request).await?;
         if let Some(warnings) = selection::warnings(&plan.terms) {
-            session.agree(&warnings.replace('\n', ". "), output).await?;
+            match plan.terms.iter().any(|term| term.warning.is_some()) {
+                true => {
+                    session
+                        .agree(
+                            warnings.replace("?\n", "? ").replace('\n', ". ").as_str(),
+                            output,
+                        )
+                        .await?
+                }
+                false => session.tell(warnings),
+            }
         }
     }
     if !args.yes {

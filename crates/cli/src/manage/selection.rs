@@ -39,7 +39,10 @@ impl Selection {
 pub(super) fn filter(text: &str) -> Result<String, String> {
     let is_term = |negated: &str| {
         let field = negated.split_once([':', '<', '>', '=']).map(|it| it.0);
-        field.is_some_and(|it| it.len() > 1 && it.chars().all(|c| c.is_ascii_alphabetic()))
+        field.is_some_and(|it| {
+            let is_word = it.len() > 1 && it.chars().all(|c| c.is_ascii_alphabetic());
+            is_word || it.eq_ignore_ascii_case("last-error")
+        })
     };
     match text.strip_prefix('-').is_none_or(is_term) {
         true => Ok(text.to_owned()),
@@ -56,7 +59,9 @@ pub(super) fn quoted(value: &str) -> String {
 
 /// Returns the server's warnings about the terms of a filter, one on each line.
 pub(super) fn warnings(terms: &[Term]) -> Option<String> {
-    let warnings = terms.iter().filter_map(|term| term.warning.as_ref());
+    let warnings = terms
+        .iter()
+        .flat_map(|term| term.warning.iter().chain(&term.unmatched));
     let lines = Vec::from_iter(warnings.map(|warning| format!("warning: {warning}")));
     (!lines.is_empty()).then(|| lines.join("\n"))
 }

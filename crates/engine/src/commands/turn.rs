@@ -94,7 +94,12 @@ pub(crate) fn complete(
             (episode, u64::from(turn.fact_count), execution)
         }
     };
+    let marks_events = context.has(Feature::HandledEvents);
     let instance = context.tables.instance_mut(&key)?.expect("just changed");
+    let episode = match marks_events && instance.custom_status != custom_status {
+        true => event::mark_status_change(&episode).unwrap_or(episode),
+        false => episode,
+    };
     instance.replay_pending = false;
     instance.turns += 1;
     instance.turn_started_at = Some(turn.started_at);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
+use super::framing::{Frames, frame};
 use super::read::{body_of, kind_of};
 use super::wire::{
     message, put_bool, put_bytes, put_int32, put_map_entry, put_message, put_string_value,
@@ -252,6 +253,30 @@ pub fn timer_fired(at: Timestamp, timer_id: i32, fire_at: Timestamp) -> Bytes {
 #[must_use]
 pub fn orchestrator_started(at: Timestamp) -> Bytes {
     event(INBOUND, at, 14, |_| {})
+}
+
+/// The number of the field that marks a turn in which an external event has changed the custom status. It is in the body of
+/// OrchestratorStarted, and workers ignore it.
+pub(super) const STATUS_CHANGED: u32 = 50_010;
+
+/// Returns the framed events of a turn, marked as having changed the custom status. Returns `None` if the turn has no external
+/// event, or cannot be read.
+pub(crate) fn mark_status_change(episode: &Bytes) -> Option<Bytes> {
+    const TURN_STARTED: u32 = 14;
+    const RAISED: u32 = 17;
+    let events: Result<Vec<Bytes>, _> = Frames::new(episode.clone()).collect();
+    let mut events = events.ok()?;
+    events.iter().find(|it| kind_of(it) == RAISED)?;
+    let started = events.iter_mut().find(|it| kind_of(it) == TURN_STARTED)?;
+    // Protobuf merges a repeated message field, so the event keeps everything that a client has written.
+    let mut marked = BytesMut::from(&started[..]);
+    put_message(&mut marked, TURN_STARTED, |out| {
+        put_bool(out, STATUS_CHANGED, true);
+    });
+    *started = marked.freeze();
+    let mut framed = BytesMut::new();
+    events.iter().for_each(|it| frame(&mut framed, it));
+    Some(framed.freeze())
 }
 
 /// Encodes EventSent: an event was sent to another instance.

@@ -6,7 +6,7 @@
 //! ```text
 //!   scheduled ─► failed ─► (timer created ─► fired) ─► scheduled with the same name and input      a retry
 //!   the same with any input, and no success of that name in between                                a streak, see `streaks`
-//!   event raised ─► no decision, in that turn or a later one                                       an ignored event
+//!   event raised ─► no decision, in that turn or a later one, and no new custom status             an ignored event
 //! ```
 
 mod streaks;
@@ -22,7 +22,7 @@ use self::streaks::Streaks;
 use super::Frames;
 use super::classic::{self, ToEntity};
 use super::fields::Fields;
-use super::read::{Stored, failure_of, kind_of, read, time_of};
+use super::read::{Stored, failure_of, has_changed_status, kind_of, read, time_of};
 
 /// The field numbers of TaskFailed and SubOrchestrationInstanceFailed.
 const FAILURES: [u32; 2] = [8, 11];
@@ -47,8 +47,8 @@ pub struct Progress {
     pub retries: Vec<(Step, NextAttempt)>,
     /// The last step that has failed and was not tried again.
     pub given_up: Option<Step>,
-    /// The name and time of the last external event, if no decision followed it or any other event of that name, and no
-    /// answer is outstanding.
+    /// The name and time of the last external event, if no decision or new custom status followed it or any other event of
+    /// that name, and no answer is outstanding.
     pub ignored_event: Option<(Arc<str>, Timestamp)>,
     /// The names of the entities with a call or a lock request that has no answer, each with the time of the first one.
     pub awaited_entities: BTreeMap<Arc<str>, Timestamp>,
@@ -163,19 +163,23 @@ struct Reader {
     raised: Option<(Arc<str>, Timestamp)>,
     /// The external events of this turn.
     raised_in_turn: Vec<Arc<str>>,
-    /// External events that a decision has followed in their turn.
+    /// Whether this turn has changed the custom status.
+    has_changed_status: bool,
+    /// External events that a decision or a new custom status has followed in their turn.
     effective: BTreeSet<Arc<str>>,
 }
 
 impl Reader {
     fn read(&mut self, event: &Bytes) {
         if DECISIONS.contains(&kind_of(event)) {
-            self.raised = None;
-            self.effective.extend(self.raised_in_turn.drain(..));
+            self.accept_events();
         }
         let at = || time_of(event).unwrap_or(Timestamp::EPOCH);
         match read(event) {
-            Stored::TurnStarted => self.end_turn(),
+            Stored::TurnStarted => {
+                self.end_turn();
+                self.has_changed_status = has_changed_status(event);
+            }
             Stored::TaskScheduled {
                 id, name, input, ..
             } => self.schedule(
@@ -247,6 +251,9 @@ impl Reader {
                 self.unanswered.remove(&name);
                 self.raised_in_turn.push(name.clone());
                 self.raised = Some((name, at()));
+                if self.has_changed_status {
+                    self.accept_events();
+                }
             }
             // The attempts before a rewind do not count towards a retry policy.
             Stored::Rewound => {
@@ -256,6 +263,12 @@ impl Reader {
             }
             _ => {}
         }
+    }
+
+    /// Records that the orchestrator has reacted to the external events so far.
+    fn accept_events(&mut self) {
+        self.raised = None;
+        self.effective.extend(self.raised_in_turn.drain(..));
     }
 
     /// Adds an attempt to a step that has failed, or begins another step. Equal calls side by side are different steps.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_types::{InstanceId, Timestamp};
 
-use super::event::{CALLER, EXECUTION_MICROS, REDELIVERED, TASK_QUEUE, WORKER};
+use super::event::{CALLER, EXECUTION_MICROS, REDELIVERED, STATUS_CHANGED, TASK_QUEUE, WORKER};
 use super::fields::{Field, Fields, Value};
 use crate::instance::Tags;
 
@@ -146,6 +146,11 @@ pub fn execution_time(event: &[u8]) -> Option<Duration> {
 #[must_use]
 pub fn is_redelivered(event: &[u8]) -> bool {
     fields(event).any(|field| field.number == REDELIVERED)
+}
+
+/// Returns whether a turn with an external event has changed the custom status, from its OrchestratorStarted.
+pub(super) fn has_changed_status(event: &[u8]) -> bool {
+    fields(body_of(event).unwrap_or_default()).any(|field| field.number == STATUS_CHANGED)
 }
 
 /// Returns the name or address of the worker that has run an activity, from the event with its result.

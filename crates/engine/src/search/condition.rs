@@ -27,6 +27,8 @@ pub enum Condition {
     Input(String),
     /// Its failure has this text, see [`failure::mentions`].
     Error(String),
+    /// The [last error](crate::history::retries) of a step that it is retrying has this text. An empty text matches any error.
+    LastError(String),
     /// Its id matches.
     Id(Text),
     /// Its name matches.
@@ -61,7 +63,7 @@ impl Condition {
     #[must_use]
     pub fn needs_partition(&self) -> bool {
         match self {
-            Self::Input(_) => true,
+            Self::Input(_) | Self::LastError(_) => true,
             Self::Any(conditions) => conditions.iter().any(Self::needs_partition),
             Self::Not(condition) => condition.needs_partition(),
             Self::Cause(_)
@@ -78,6 +80,16 @@ impl Condition {
         }
     }
 
+    /// Returns whether testing the condition requires the instance's history.
+    #[must_use]
+    pub fn needs_history(&self) -> bool {
+        match self {
+            Self::Any(conditions) => conditions.iter().any(Self::needs_history),
+            Self::Not(condition) => condition.needs_history(),
+            other => matches!(other, Self::LastError(_)),
+        }
+    }
+
     pub(super) fn holds(&self, traits: &Traits<'_>) -> bool {
         match self {
             Self::Cause(cause) => traits.failure.is_some_and(|it| cause.matches(it)),
@@ -88,6 +100,10 @@ impl Condition {
             Self::Custom(text) => contains(traits.custom_status, text),
             Self::Input(text) => contains(traits.input, text),
             Self::Error(text) => traits.failure.is_some_and(|it| failure::mentions(it, text)),
+            Self::LastError(text) => {
+                let mut errors = traits.last_errors.iter();
+                errors.any(|it| text.is_empty() || failure::mentions(&it.failure, text))
+            }
             Self::Id(id) => id.matches(traits.id.as_str()),
             Self::Name(name) => name.matches(traits.name),
             Self::Version(version) => version.as_deref() == traits.version,

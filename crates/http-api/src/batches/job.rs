@@ -37,6 +37,8 @@ pub(crate) enum Operation {
     RewindFrom(String),
     Purge,
     Retry,
+    /// Also fires the timers after a failure that are not known to be a backoff. Nodes of earlier releases fail the job.
+    ForcedRetry,
     /// Retries only held work, and applies its next responses.
     GiveUp,
 }
@@ -52,6 +54,7 @@ impl Operation {
             BatchAction::Rewind => request.from.clone().map_or(Self::Rewind, Self::RewindFrom),
             BatchAction::Purge => Self::Purge,
             BatchAction::Retry if request.no_hold == Some(true) => Self::GiveUp,
+            BatchAction::Retry if request.force == Some(true) => Self::ForcedRetry,
             BatchAction::Retry => Self::Retry,
         }
     }
@@ -66,7 +69,7 @@ impl Operation {
             Self::Copy => "restart with a new id",
             Self::Rewind | Self::RewindFrom(_) => "rewind",
             Self::Purge => "purge",
-            Self::Retry => "retry",
+            Self::Retry | Self::ForcedRetry => "retry",
             Self::GiveUp => retry::GIVE_UP,
         }
     }
@@ -79,7 +82,7 @@ impl Operation {
             Self::Restart | Self::Copy => BatchAction::Restart,
             Self::Rewind | Self::RewindFrom(_) => BatchAction::Rewind,
             Self::Purge => BatchAction::Purge,
-            Self::Retry | Self::GiveUp => BatchAction::Retry,
+            Self::Retry | Self::ForcedRetry | Self::GiveUp => BatchAction::Retry,
         }
     }
 }
@@ -282,6 +285,7 @@ impl Job {
                 Operation::Restart => Some(false),
                 _ => None,
             },
+            force: (self.operation == Operation::ForcedRetry).then_some(true),
             no_hold: (self.operation == Operation::GiveUp).then_some(true),
             from: match self.operation {
                 Operation::RewindFrom(step) => Some(step),
@@ -322,6 +326,7 @@ fn terms(q: &str, root: bool, clock: &Clock) -> Vec<Term> {
             text: "root:true".to_owned(),
             label: "without sub-orchestrations".to_owned(),
             warning: None,
+            unmatched: None,
         });
     }
     terms

@@ -386,14 +386,20 @@ impl Change<'_> {
                 let start = || dashboard.copy(hub, &view.key, copy.clone());
                 return retry_on(ErrorCode::TooManyRequests, dashboard, job, start).await;
             }
-            Operation::Retry
+            Operation::Retry | Operation::ForcedRetry
                 if allowed_actions::of(render::status(view.status))
                     .retry
                     .allowed =>
             {
-                drop(retry::now(dashboard, &view.key, Timers::OfPolicies(as_of)).await?)
+                let timers = match operation == Operation::ForcedRetry {
+                    true => Timers::AfterAnyFailure(as_of),
+                    false => Timers::OfPolicies(as_of),
+                };
+                drop(retry::now(dashboard, &view.key, timers).await?)
             }
-            Operation::Retry => drop(retry::held(dashboard, &view.key, NextMismatch::Holds).await?),
+            Operation::Retry | Operation::ForcedRetry => {
+                drop(retry::held(dashboard, &view.key, NextMismatch::Holds).await?)
+            }
             Operation::GiveUp => {
                 drop(retry::held(dashboard, &view.key, NextMismatch::Fails).await?)
             }

@@ -26,6 +26,7 @@ impl Filter {
             text: word.written.clone(),
             label,
             warning: None,
+            unmatched: None,
         });
         Ok(())
     }
@@ -54,6 +55,10 @@ impl Filter {
                 self.keep_statuses(|it| *it == Status::Failed);
                 self.conditions.push(condition);
             }
+            Test::Other(condition @ Condition::LastError(_)) => {
+                self.keep_statuses(|it| matches!(it, Status::Running | Status::Suspended));
+                self.conditions.push(condition);
+            }
             Test::Other(Condition::Version(version)) => self.version = Some(version),
             Test::Other(Condition::Tag(tag)) => self.tags.push(tag),
             Test::Other(Condition::Error(text)) => self.errors.push(text),
@@ -67,7 +72,8 @@ impl Filter {
 
     fn exclude(&mut self, test: Test, word: &Word) -> Result<(), BadFilter> {
         // This happens with `-name:$NAME` in a script that has not set the variable.
-        if word.value.is_empty() || word.bare.trim_matches(',').is_empty() {
+        let is_missing = word.value.is_empty() || word.bare.trim_matches(',').is_empty();
+        if is_missing && !word.is_any_last_error() {
             let hint = "write what to exclude, such as -status:completed";
             return Err(bad(word, "the value is missing", hint));
         }

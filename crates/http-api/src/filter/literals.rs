@@ -18,7 +18,10 @@ const COMMAS: &str = "to exclude several values, repeat the term, as in -error:d
 /// # Errors
 /// It cannot be meant as it would be read.
 pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilter> {
-    let is_text = matches!(field, Field::Error | Field::Custom | Field::Input);
+    let is_text = matches!(
+        field,
+        Field::Error | Field::LastError | Field::Custom | Field::Input
+    );
     let is_list = matches!(field, Field::Name | Field::Attention);
     let is_single = matches!(
         field,
@@ -127,7 +130,7 @@ fn is_surely_a_list(field: Field, value: &str) -> bool {
     let mut commas = value.match_indices(',');
     match field {
         Field::Version => value.contains(','),
-        Field::Error => commas.any(|(at, _)| {
+        Field::Error | Field::LastError => commas.any(|(at, _)| {
             value[..at].ends_with(is_of_word) && value[at + 1..].starts_with(is_of_word)
         }),
         _ => false,

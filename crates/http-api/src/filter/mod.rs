@@ -10,6 +10,7 @@
 
 mod attention;
 mod combine;
+mod exclusions;
 mod literals;
 mod quotes;
 mod stored;

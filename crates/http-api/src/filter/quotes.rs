@@ -3,8 +3,8 @@
 use super::BadFilter;
 use super::words::{self, Word};
 
-/// Length of `-attention`, the longest name of a field.
-const FIELD_BYTES_MAX: usize = 10;
+/// Length of `-last-error`, the longest name of a field.
+const FIELD_BYTES_MAX: usize = 11;
 
 /// Splits a text into words, with double quotes around each value that has other quotes. Within a value, as in
 /// `error:can't`, these are ordinary characters.
@@ -73,7 +73,7 @@ fn begins_value(word: &str) -> bool {
     let (field, value) = (word[..operator].to_ascii_lowercase(), &word[operator + 1..]);
     let follows_separator = match field.trim_start_matches('-') {
         // Payloads and messages often have quotes after commas.
-        "error" | "custom" | "input" => value.ends_with("\","),
+        "error" | "last-error" | "custom" | "input" => value.ends_with("\","),
         "tag" | "attention" => value.ends_with([',', '=']),
         _ => value.ends_with(','),
     };

@@ -10,7 +10,7 @@ use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
 
 const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, \
-                      custom, input, root and parent; quote IDs that contain :=<>";
+                      last-error, custom, input, root and parent; quote IDs that contain :=<>";
 
 /// A term, apart from its negation.
 pub(super) struct Parsed {
@@ -83,6 +83,7 @@ impl Filter {
                 let hint = "write error:timeout or error:\"card declined\"";
                 contains(word, Field::Error, "error", Condition::Error, hint)
             }
+            "last-error" => last_error(word),
             "custom" => {
                 let hint = "write custom:packing or custom:\"waits for approval\"";
                 contains(
@@ -192,6 +193,25 @@ fn contains(
     let test = Test::Other(condition(text.clone()));
     Ok(Parsed::new(field, test, format!("{part} contains {text}"))
         .or_else(format!("{part} does not contain {text}")))
+}
+
+fn last_error(word: &Word) -> Result<Parsed, BadFilter> {
+    if word.is_any_last_error() {
+        let test = Test::Other(Condition::LastError(String::new()));
+        return Ok(Parsed::new(
+            Field::LastError,
+            test,
+            "retrying a step".to_owned(),
+        ));
+    }
+    let hint = "write last-error:503 or last-error:\"timed out\", or last-error:* for any error";
+    contains(
+        word,
+        Field::LastError,
+        "last error",
+        Condition::LastError,
+        hint,
+    )
 }
 
 fn cause(word: &Word) -> Result<Parsed, BadFilter> {

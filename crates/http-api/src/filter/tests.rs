@@ -384,3 +384,33 @@ fn the_term_of_a_group_selects_its_reason_and_exactly_its_name() {
         2
     );
 }
+
+#[test]
+fn last_error_searches_open_instances_and_a_star_matches_any_error() {
+    let last_error = |text: &str| Condition::LastError(text.to_owned());
+    for (text, condition) in [
+        ("last-error:503", last_error("503")),
+        ("Last-Error:*503*", last_error("503")),
+        ("last-error:'timed out'", last_error("timed out")),
+        ("last-error:*", last_error("")),
+    ] {
+        let expected = InstanceSearch {
+            conditions: vec![condition.clone()],
+            ..wanted("status:running,suspended")
+        };
+        assert_eq!(wanted(text), expected, "{text}");
+        let expected = InstanceSearch {
+            conditions: vec![condition.negated()],
+            ..all()
+        };
+        assert_eq!(wanted(&format!("-{text}")), expected, "{text}");
+    }
+    for text in [
+        "last-error:",
+        "-last-error:",
+        "-last-error:\"\"",
+        "-last-error:down,slow",
+    ] {
+        assert!(Filter::parse(text, &clock("UTC")).is_err(), "{text}");
+    }
+}

@@ -22,6 +22,9 @@ const BYTES_MAX: usize = 64 << 10;
 /// Maximum number of terms in a filter.
 const TERMS_MAX: usize = 1_000;
 
+/// The fields that search for a text.
+const TEXT_FIELDS: [&str; 4] = ["error", "last-error", "custom", "input"];
+
 impl Filter {
     /// Parses the filter text of a request.
     ///
@@ -119,7 +122,7 @@ fn rewritten(word: &Word, rest: &mut &[Word], clock: &Clock) -> Option<String> {
     let (field, operator) = word.field.as_ref()?;
     let field = format!("{}{field}", if word.is_negated { "-" } else { "" });
     let after_field = word.written.strip_prefix(&field)?;
-    if word.is_of(&["error", "custom", "input"]) && *operator == Operator::Is {
+    if word.is_of(&TEXT_FIELDS) && *operator == Operator::Is && !word.is_any_last_error() {
         // These fields find their text anywhere.
         let text = after_field.get(1..)?.strip_prefix('*')?;
         return (!text.starts_with('*')).then(|| format!("{field}:{text}"));
@@ -233,7 +236,7 @@ fn continuation(before: &Word, word: &Word) -> Option<&'static str> {
         ((is_zone && before.value.contains(':')) || is_one_of(word, &["am", "pm", "ago"]))
             .then_some("write a time as -1h, as 23:00, or with its day and offset, as 2026-12-01T23:00+01:00")
     } else {
-        let is_text = before.is_of(&["error", "custom", "input"]) && !before.bare.contains('"');
+        let is_text = before.is_of(&TEXT_FIELDS) && !before.bare.contains('"');
         (is_text && is_word).then_some("put a text with spaces in double quotes")
     }
 }

@@ -35,6 +35,11 @@ impl Word {
         let field = self.field.as_ref();
         field.is_some_and(|(field, _)| fields.iter().any(|it| it.eq_ignore_ascii_case(field)))
     }
+
+    /// Returns whether it is `last-error:*`, or its negation.
+    pub(super) fn is_any_last_error(&self) -> bool {
+        self.is_of(&["last-error"]) && self.bare == "*"
+    }
 }
 
 /// One of several comma-separated values.

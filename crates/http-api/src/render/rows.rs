@@ -28,6 +28,7 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
             excerpt::beginning(&String::from_utf8_lossy(text), CUSTOM_STATUS_CHARS).into_owned()
         }),
         attention: None,
+        last_error: None,
         failure: view.failure.as_ref().and_then(|failure| in_short(failure)),
         cause: view
             .failure

@@ -231,7 +231,7 @@ pub(super) async fn retry(
     }
     audit::notes().instance("retry", key.id.as_str());
     let timers = if how.force == Some(true) {
-        Timers::AfterAnyFailure
+        Timers::AfterAnyFailure(None)
     } else {
         Timers::OfPolicies(None)
     };

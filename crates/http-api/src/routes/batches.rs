@@ -29,6 +29,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub, to_hub};
+use crate::unmatched::{self, Report};
 
 const LISTED_MAX: usize = 1_000;
 const SAMPLE: usize = 10;
@@ -64,10 +65,31 @@ pub(super) async fn create(
     if request.action == BatchAction::Retry {
         dashboard.router().require(Feature::RetryNow)?;
     }
+    if request.force == Some(true) {
+        if request.action != BatchAction::Retry || request.no_hold == Some(true) {
+            let message = "force is only valid with the retry action, and not with noHold";
+            return Err(Refusal::invalid(message).about("force"));
+        }
+        dashboard.router().require(Feature::ForcedBatchRetries)?;
+    }
     let (mut target, terms) = target(&dashboard, &request)?;
     let operation = Operation::of(&request);
     let (mut plan, matches) = plan(&dashboard, &hub, &operation, &target).await?;
     plan.terms = terms;
+    // A caller that confirms a plan has seen its warnings.
+    if let Target::Found {
+        q,
+        root,
+        zone,
+        before,
+        ..
+    } = &target
+        && (request.dry_run == Some(true) || request.as_of.is_none())
+    {
+        let filter = selection::filter(q, *root, zone, *before)?;
+        let (router, terms) = (dashboard.router(), &mut plan.terms);
+        unmatched::check(router, (hub.id, &filter), &matches, Report::All, terms).await;
+    }
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
     };
@@ -126,7 +148,7 @@ pub(super) async fn create(
     let mut batch = read(&dashboard, &hub, client, id).await?.1;
     // A job stores no warnings, because they are for the caller that creates it.
     for (term, typed) in batch.terms.iter_mut().flatten().zip(plan.terms) {
-        term.warning = typed.warning;
+        (term.warning, term.unmatched) = (typed.warning, typed.unmatched);
     }
     Ok(respond(StatusCode::ACCEPTED, serde_json::to_value(batch)))
 }

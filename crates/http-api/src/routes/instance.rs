@@ -30,6 +30,7 @@ use crate::refusal::Refusal;
 use crate::render::{self, Cut, payload as cut_payload};
 use crate::state::{Dashboard, Hub};
 use crate::why;
+use crate::wrong_hub;
 
 /// Maximum number of ancestors in a response.
 const ANCESTORS_MAX: usize = 20;
@@ -76,7 +77,9 @@ pub(super) async fn get(
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Orchestration> {
     let (hub, key) = key(&dashboard, &hub, &id)?;
-    let view = view(&dashboard, &hub, &key).await?;
+    let Some(view) = dashboard.look_up(&key).await? else {
+        return Err(wrong_hub::not_found(&dashboard, &caller, &hub, &key.id).await);
+    };
     let client = dashboard.router().client(&key);
     let (ancestors, inspection) = tokio::join!(ancestors(&dashboard, &view), client.inspect(&key));
     // Only the numbers of events and a queued suspension come from it, so an error is ignored.

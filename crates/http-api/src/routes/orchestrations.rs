@@ -4,13 +4,14 @@ use axum::Json;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderName, StatusCode, header};
 use longhaul_auth::Right;
+use longhaul_engine::InstanceKey;
 use longhaul_engine::search::{Direction, Order};
 use longhaul_http_types::{
     ErrorCode, InstanceRef, JsonText, Orchestration, Orchestrations, StartRequest, StatusCounts,
     Zone,
 };
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationIdReusePolicy};
-use longhaul_types::HubId;
+use longhaul_types::{HubId, InstanceId};
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
@@ -24,6 +25,7 @@ use crate::refusal::Refusal;
 use crate::render;
 use crate::search::{self, search};
 use crate::state::{Dashboard, to_hub};
+use crate::unmatched::{self, Report};
 
 const LIMIT_DEFAULT: usize = 50;
 const LIMIT_MAX: usize = 500;
@@ -125,13 +127,18 @@ async fn find(
         .transpose()?;
     let _permit = dashboard.budget().take().await?;
     let found = search(dashboard.router(), &wanted, direction, beyond, limit).await?;
+    let mut terms = filter.terms.clone();
+    if parameters.cursor.is_none() {
+        let (router, report) = (dashboard.router(), Report::Misspelled);
+        unmatched::check(router, (hub, &filter), &found.views, report, &mut terms).await;
+    }
     Ok(Orchestrations {
         items: attention::rows(dashboard, &found.views).await,
         next: found.next.as_ref().map(cursor::of_position),
         as_of,
         searched_to: found.next.map(|next| render::time(next.at)),
         sort,
-        terms: filter.terms,
+        terms,
     })
 }
 
@@ -188,12 +195,17 @@ pub(super) async fn counts(
 ) -> Answer<Counts> {
     let id = dashboard.hub(&hub)?.id;
     let by_status = dashboard.counts(id).await?;
-    let of_id = Path((hub, COUNTS.to_owned()));
-    let instance = match instance::get(State(dashboard), caller, of_id).await {
-        Ok(Json(instance)) => Some(instance),
-        Err(refusal) if refusal.code() == ErrorCode::NotFound => None,
-        Err(refusal) => return Err(refusal),
-    };
+    let key = InstanceKey::new(id, InstanceId::trusted(COUNTS));
+    let mut instance = None;
+    // Reading a missing instance would also look for it in other task hubs.
+    if dashboard.look_up(&key).await?.is_some() {
+        instance =
+            match instance::get(State(dashboard), caller, Path((hub, COUNTS.to_owned()))).await {
+                Ok(Json(instance)) => Some(instance),
+                Err(refusal) if refusal.code() == ErrorCode::NotFound => None,
+                Err(refusal) => return Err(refusal),
+            };
+    }
     answer(Counts {
         by_status,
         instance,

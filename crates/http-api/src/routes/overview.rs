@@ -8,8 +8,8 @@ use axum::extract::State;
 use futures::future::try_join_all;
 use longhaul_dispatch::{DurationHistogram, LatencyHistogram};
 use longhaul_http_types::{
-    FailingName, Finding, Health, HubSummary, NameSummary, OldestWork, Overview, OverviewPoint,
-    Phrase, Series, Severity, StatusCounts, Time,
+    FailingName, Finding, Health, HubSummary, Latencies, NameSummary, OldestWork, Overview,
+    OverviewPoint, Phrase, Series, Severity, StatusCounts, Time,
 };
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, excerpt};
@@ -147,6 +147,7 @@ async fn find(
             .last()
             .map_or_else(OverviewPoint::default, |step| point(step, step_seconds)),
         series: series(&history.steps, last, steps, step_seconds),
+        latencies: Some(latencies(&history.steps)),
         failing: failing(history.failing, &names),
         causes,
         attention: Some(attention::shown(&flagged, &work, now, |hub| {
@@ -314,27 +315,40 @@ pub(super) fn summary(
 #[allow(clippy::cast_precision_loss)]
 fn point(step: &admin::Step, step_seconds: u32) -> OverviewPoint {
     let per_second = |count: u64| count as f64 / f64::from(step_seconds);
-    let (dispatched, answered) = (
-        LatencyHistogram::of_counts(&step.dispatched),
-        LatencyHistogram::of_counts(&step.answered),
-    );
-    let ms = |latencies: &LatencyHistogram, share| {
-        let latency = latencies.quantile(share)?;
-        Some((latency.as_secs_f64() * 10_000.0).round() / 10.0)
-    };
+    let answered = LatencyHistogram::of_counts(&step.answered);
+    let latencies = latencies(std::slice::from_ref(step));
     OverviewPoint {
         started_per_second: per_second(step.created),
         completed_per_second: per_second(step.completed),
         failed_per_second: per_second(step.failed + step.terminated),
         work_items_per_second: per_second(answered.count()),
-        dispatch_p50_ms: ms(&dispatched, 0.5),
-        dispatch_p99_ms: ms(&dispatched, 0.99),
-        turnaround_p50_ms: ms(&answered, 0.5),
-        turnaround_p99_ms: ms(&answered, 0.99),
+        dispatch_p50_ms: latencies.dispatch_p50_ms,
+        dispatch_p99_ms: latencies.dispatch_p99_ms,
+        turnaround_p50_ms: latencies.turnaround_p50_ms,
+        turnaround_p99_ms: latencies.turnaround_p99_ms,
         queued: step.queued,
         out: step.out,
         parked: step.parked,
         workers: step.streams,
+    }
+}
+
+/// Returns the percentiles of all work items in some steps.
+fn latencies(steps: &[admin::Step]) -> Latencies {
+    let (mut dispatched, mut answered) = (LatencyHistogram::default(), LatencyHistogram::default());
+    for step in steps {
+        dispatched.merge(&LatencyHistogram::of_counts(&step.dispatched));
+        answered.merge(&LatencyHistogram::of_counts(&step.answered));
+    }
+    let ms = |latencies: &LatencyHistogram, share| {
+        let latency = latencies.quantile(share)?;
+        Some((latency.as_secs_f64() * 10_000.0).round() / 10.0)
+    };
+    Latencies {
+        dispatch_p50_ms: ms(&dispatched, 0.5),
+        dispatch_p99_ms: ms(&dispatched, 0.99),
+        turnaround_p50_ms: ms(&answered, 0.5),
+        turnaround_p99_ms: ms(&answered, 0.99),
     }
 }
 
@@ -458,6 +472,24 @@ mod tests {
         let steps: Vec<_> = all.steps.iter().map(|it| (it.number, it.created)).collect();
         assert_eq!(steps, [(7, 3), (8, 4)]);
         assert_eq!(all.steps[0].answered, [2, 2]);
+    }
+
+    #[test]
+    fn latencies_cover_all_steps_and_not_only_the_newest() {
+        let step = |answered: &[u32]| admin::Step {
+            answered: answered.to_vec(),
+            ..admin::Step::default()
+        };
+        let (slow, fast) = (
+            step(&[
+                0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10,
+            ]),
+            step(&[90]),
+        );
+        let (newest, all) = (point(&fast, 5), latencies(&[slow, fast.clone()]));
+        assert!(all.turnaround_p99_ms > newest.turnaround_p99_ms, "{all:?}");
+        assert!(all.turnaround_p50_ms <= newest.turnaround_p99_ms, "{all:?}");
+        assert_eq!(all.dispatch_p99_ms, None);
     }
 
     #[test]

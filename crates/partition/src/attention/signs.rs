@@ -11,13 +11,11 @@ use bytes::Bytes;
 use longhaul_dispatch::Patience;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_engine::history::progress::{Progress, shows_setback};
+use longhaul_engine::history::retries::RUNS_MAX;
 use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, TableFault, Tables};
 use longhaul_waiting::{is_suspended, shows_signs};
 
 use super::entity_waits::EntityWaits;
-
-/// Number of sealed runs at the end of a history that are examined. Each has 32 KiB or more.
-const RUNS_MAX: u32 = 16;
 
 /// Bytes of history that are examined at a time, and the least that one instance counts for.
 const PAGE_BYTES: usize = 256 << 10;

@@ -37,6 +37,15 @@ impl Router {
 
     /// Returns the flags of those instances that need attention, as far as their partitions answer.
     pub async fn flags(&self, keys: &[InstanceKey]) -> BTreeMap<InstanceKey, Flag> {
+        self.ask_about(keys, |keys| ReadFlags { keys }).await
+    }
+
+    /// Asks each partition about those of some instances that it has, and leaves out partitions that do not answer in time.
+    pub(super) async fn ask_about<T, C: Call<Reply = Vec<(InstanceKey, T)>>>(
+        &self,
+        keys: &[InstanceKey],
+        call: fn(Vec<InstanceKey>) -> C,
+    ) -> BTreeMap<InstanceKey, T> {
         let asked = self.all().into_iter().map(|client| async move {
             let keys = Vec::from_iter(
                 keys.iter()
@@ -45,7 +54,7 @@ impl Router {
             );
             match keys.is_empty() {
                 true => None,
-                false => client.try_briefly(ReadFlags { keys }).await,
+                false => client.try_briefly(call(keys)).await,
             }
         });
         join_all(asked)

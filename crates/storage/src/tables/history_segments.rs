@@ -11,7 +11,7 @@ use longhaul_types::ExecutionId;
 use crate::fault::fault;
 use crate::keys::history::RunKey;
 use crate::records;
-use crate::rows::{RowBatch, Rows};
+use crate::rows::{RowBatch, Rows, RowsView};
 
 /// Runs put and removed (`None`) in one generation.
 pub(super) type RunChanges = BTreeMap<RunKey, Option<Bytes>>;
@@ -27,6 +27,35 @@ pub(super) struct Runs {
     pub(super) prefetched: BTreeMap<RunKey, Bytes>,
     /// The bytes that were read from rows.
     pub(super) read_bytes: u64,
+}
+
+/// The runs that were not rows yet when a snapshot was taken.
+pub(super) struct UnwrittenRuns {
+    current: RunChanges,
+    frozen: Arc<RunChanges>,
+}
+
+impl UnwrittenRuns {
+    /// Returns a run of a record in the same snapshot.
+    pub(super) fn get(&self, rows: &dyn RowsView, key: &RunKey) -> Result<Bytes, TableFault> {
+        let run = match self.current.get(key).or_else(|| self.frozen.get(key)) {
+            Some(run) => run.clone(),
+            None => decode(key, rows.get(&key.encode())?)?,
+        };
+        run.ok_or_else(|| fault(place(key), "the row is missing"))
+    }
+}
+
+fn decode(key: &RunKey, row: Option<Bytes>) -> Result<Option<Bytes>, TableFault> {
+    let run = row.map(records::decode_history_run).transpose();
+    run.map_err(|corrupt| fault(place(key), corrupt))
+}
+
+fn place(key: &RunKey) -> String {
+    format!(
+        "history {:?} {} {}",
+        key.instance, key.execution, key.number
+    )
 }
 
 impl Runs {
@@ -56,12 +85,6 @@ impl Runs {
         number: u32,
     ) -> Result<Bytes, TableFault> {
         let key = RunKey::new(key, execution, number);
-        let place = || {
-            format!(
-                "history {:?} {} {}",
-                key.instance, key.execution, key.number
-            )
-        };
         let in_memory = self.current.get(&key).or_else(|| self.frozen.get(&key));
         let run = match in_memory {
             Some(run) => run.clone(),
@@ -71,11 +94,19 @@ impl Runs {
                     record = rows.get(&key.encode())?;
                     self.read_bytes += record.as_ref().map_or(0, Bytes::len) as u64;
                 }
-                let run = record.map(records::decode_history_run).transpose();
-                run.map_err(|corrupt| fault(place(), corrupt))?
+                decode(&key, record)?
             }
         };
-        run.ok_or_else(|| fault(place(), "the row is missing"))
+        run.ok_or_else(|| fault(place(&key), "the row is missing"))
+    }
+
+    /// Returns the runs that a snapshot cannot read from rows. No record refers to a removed run, so removals are not copied.
+    pub(super) fn unwritten(&self) -> UnwrittenRuns {
+        let added = self.current.iter().filter(|(_, run)| run.is_some());
+        UnwrittenRuns {
+            current: added.map(|(key, run)| (key.clone(), run.clone())).collect(),
+            frozen: Arc::clone(&self.frozen),
+        }
     }
 
     /// Returns whether a run has a change that is not written yet.

@@ -10,6 +10,7 @@
 //! | instances | index by creation, one range per status; with an id prefix also rows by id | records it returns |
 //! | instances by other properties | the same index, in either direction, with limited effort | records it passes |
 //! | instances by name or tag | the same, and the search index | mostly records it returns |
+//! | instances by last error | the index by creation, with limited effort | records it passes, and the ends of their histories |
 //! | ended instances | index by completion, one range per status | nothing else |
 //! | open instances and activities by name and version | classes of the index of waiting work | old rows of changed records |
 //! | entities | rows of entities | the rows it walks |
@@ -22,6 +23,7 @@ mod merge;
 mod open;
 mod order;
 pub(super) mod page;
+mod retries;
 mod search;
 mod sorted;
 mod terms;
@@ -36,6 +38,7 @@ use longhaul_engine::tables::TableFault;
 use longhaul_engine::view::InstanceView;
 use longhaul_types::{HubId, InstanceId, limits};
 
+use super::history_segments::UnwrittenRuns;
 use super::record::{Derived, Record};
 use super::{PartitionTables, reindexing};
 use crate::fault::fault;
@@ -53,6 +56,7 @@ pub struct QuerySnapshot {
     rows: Box<dyn RowsView>,
     /// The changes that are not in the rows yet.
     unwritten: Unwritten,
+    runs: UnwrittenRuns,
     layers: OnceLock<[Layer; 2]>,
 }
 
@@ -75,6 +79,7 @@ impl PartitionTables {
         Ok(QuerySnapshot {
             rows: self.rows.view()?,
             unwritten: self.residents.look(),
+            runs: self.runs.unwritten(),
             layers: OnceLock::new(),
         })
     }

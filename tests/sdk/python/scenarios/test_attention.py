@@ -62,6 +62,13 @@ def approve(ctx: task.OrchestrationContext, _):
     yield ctx.wait_for_external_event("Approval")
 
 
+@program.orchestrator
+def approve_twice(ctx: task.OrchestrationContext, _):
+    for approvals in range(2):
+        ctx.set_custom_status(f"{approvals} of 2")
+        yield ctx.wait_for_external_event("Approval")
+
+
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Node]]:
     nodes = [Node(tmp_path, f"node-{number + 1}", binary()) for number in range(3)]
@@ -159,6 +166,8 @@ def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Nod
                  "suspended=later": ["held-early"]}
         for node in nodes:
             shows(node, stuck)
+            assert listed(node, "last-error:gateway") == ["order-pay"]
+            assert "gateway down" in get(node, "orchestrations/order-pay")["lastError"]["cause"]
         roots = succeeds(second, "instance list --attention --root -o name").split()
         assert "hanging" in roots and "order-pay" not in roots
         assert listed(second, "-attention:any") == ["ended", "fine", "order"]
@@ -184,6 +193,22 @@ def test_stuck_instances_are_found_under_any_leader_and_repaired(nodes: list[Nod
         assert listed(first, "status:running") == ["fine", "held"]
     finally:
         is_mended.set()
+        hub.close()
+
+
+def test_an_event_that_only_changes_the_custom_status_needs_no_attention(node: Node):
+    hub = Hub(node.address)
+    try:
+        hub.worker(orchestrators=[approve_twice])
+        for instance, event in [("heard", "Approval"), ("unheard", "Aproval")]:
+            hub.start("approve_twice", instance_id=instance)
+            hub.reaches(instance, pb.ORCHESTRATION_STATUS_RUNNING)
+            hub.raise_event(instance, event)
+        eventually(lambda: listed(node, 'custom:"1 of 2"'), within=60, every=0.2, what="the first approval")
+        shows(node, {"ignored-event=Aproval": ["unheard"]})
+        hub.raise_event("heard", "Approval")
+        hub.reaches("heard", pb.ORCHESTRATION_STATUS_COMPLETED)
+    finally:
         hub.close()
 
 

@@ -105,6 +105,12 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
                 continue
             refused = nodes[new_node].cli(f"longhaul batch create --op terminate -q {term} --yes")
             assert refused.returncode != 0 and "upgrade" in refused.stderr, refused.stderr
+        # Releases before 0.5 know neither last errors nor forced batch retries.
+        if release_of(released) in ("0.1", "0.2", "0.3", "0.4"):
+            for selection in ("terminate -q -last-error:503", f"terminate -q 'id:{waiting[0]} last-error:503'",
+                              "retry --all --force"):
+                refused = nodes[new_node].cli(f"longhaul batch create --op {selection} --yes")
+                assert refused.returncode == 5 and "upgrade" in refused.stderr, refused.stderr
         for node in nodes:
             if node.program == released:
                 before = _ended(nodes[new_node])

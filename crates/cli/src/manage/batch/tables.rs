@@ -117,6 +117,12 @@ pub(super) fn planned(
         BatchAction::Retry if request.no_hold == Some(true) => {
             text.push("Only held work is retried, and it fails if the code still does not match.\n")
         }
+        BatchAction::Retry if request.force == Some(true) => text.push(
+            "Every timer that follows a failure fires, even if the code handled the error and is waiting on purpose.\n",
+        ),
+        BatchAction::Retry if plan.sample.iter().any(may_need_force) => text.push(
+            "Steps that have failed only once or twice are usually skipped; use --force to retry them too.\n",
+        ),
         BatchAction::Purge if request.recursive == Some(true) => {
             text.push("Each instance is purged with its sub-orchestrations.\n")
         }
@@ -140,6 +146,11 @@ pub(super) fn planned(
         text.push(instance::tables::rows(&plan.sample, false, clock));
     }
     text
+}
+
+/// Returns whether a step has too few earlier backoffs for the server to recognize its current one.
+fn may_need_force(row: &longhaul_http_types::OrchestrationRow) -> bool {
+    row.last_error.as_ref().is_some_and(|it| it.failures <= 2)
 }
 
 /// Returns the noun that follows a number of instances.
@@ -209,6 +220,7 @@ fn which(job: &Batch) -> String {
 pub(super) fn one(job: &Batch) -> Document {
     let how = match job.no_hold {
         Some(true) => ", giving up on held work",
+        _ if job.force == Some(true) => ", forced",
         _ => "",
     };
     let mut said = vec![

@@ -1,8 +1,8 @@
 //! Formats instances and histories as tables.
 
 use longhaul_http_types::{
-    Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction, LateEvents,
-    Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
+    Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction, LastError,
+    LateEvents, Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
 };
 
 use crate::clock::Clock;
@@ -34,7 +34,7 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
     }
     let has_failures = items
         .iter()
-        .any(|row| row.failure.is_some() || row.attention.is_some());
+        .any(|row| row.failure.is_some() || row.attention.is_some() || row.last_error.is_some());
     if has_failures {
         heading.push("CAUSE");
     }
@@ -56,10 +56,7 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
             cells.push(cut(&or_dash(row.custom_status.as_deref()), CELL_MAX));
         }
         if has_failures {
-            // Servers of earlier releases report only the outermost error.
-            let cause = row.cause.as_deref().or(row.failure.as_deref());
-            let cause = row.attention.as_ref().map(|it| it.text.as_str()).or(cause);
-            cells.push(cause.unwrap_or_default().to_owned());
+            cells.push(problem(row));
         }
         cells
     });
@@ -72,6 +69,34 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
             sentence: Some("CAUSE"),
         },
     )
+}
+
+/// Returns why an instance needs attention and the error that it is retrying, or the cause of its failure.
+fn problem(row: &OrchestrationRow) -> String {
+    match (&row.attention, &row.last_error) {
+        (Some(attention), Some(error)) if attention.name == error.step => {
+            format!("{}: {}", attention.text, error.cause)
+        }
+        (Some(attention), _) => attention.text.clone(),
+        (None, Some(error)) => format!("retrying {}: {}", error.step, error.cause),
+        // Servers of earlier releases report only the outermost error.
+        (None, None) => row
+            .cause
+            .clone()
+            .or(row.failure.clone())
+            .unwrap_or_default(),
+    }
+}
+
+fn last_error(error: &LastError, clock: &Clock) -> String {
+    let LastError {
+        step,
+        failures,
+        cause,
+        ..
+    } = error;
+    let at = clock.time_and_age(error.at);
+    one_line(&format!("{cause}, in attempt {failures} of {step} at {at}"))
 }
 
 fn tags(row: &OrchestrationRow) -> String {
@@ -131,6 +156,10 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
     for (nth, cause) in causes(instance.failure_details.as_ref()).enumerate() {
         add(if nth == 0 { "failure" } else { "" }, Some(cause));
     }
+    add(
+        "last error",
+        row.last_error.as_ref().map(|it| last_error(it, clock)),
+    );
     let summary = why.map(|why| why.summary_parts.or_plain(&why.summary));
     add("why", summary.map(|it| it.for_terminal()));
     said.retain(|(_, text)| !text.is_empty());

@@ -56,6 +56,31 @@ async fn a_doubted_filter_of_a_job_is_a_question_for_a_user_and_a_warning_for_a_
     assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
 }
 
+#[tokio::test]
+async fn an_exclusion_that_matches_nothing_is_a_warning_but_no_question() {
+    let terms =
+        json!([{ "field": "id", "text": "-id:a", "label": "not a", "unmatched": "excludes none" }]);
+    let plan =
+        json!({ "matches": 2, "complete": true, "eligible": 2, "sample": [], "terms": terms });
+    let now = "2026-12-18T12:00:00.000Z";
+    let job = json!({
+        "id": "b1", "hub": "default", "action": "purge", "state": "running", "createdAt": now, "updatedAt": now,
+        "done": 0, "skipped": 0, "failed": 0, "terms": terms,
+    });
+    for mode in ["--dry-run", "--yes"] {
+        let api = FakeApi::start().await;
+        api.answer(200, plan.clone());
+        api.answer(202, job.clone());
+        let purge = ["batch", "create", "--op", "purge", "-q", "-id:a", mode];
+        let ended = answered(&api, &purge, Some(|| Ok("n".to_owned()))).await;
+        assert_eq!(
+            (ended.code, &*ended.progress),
+            (0, "warning: excludes none\n"),
+            "{mode}"
+        );
+    }
+}
+
 #[test]
 fn a_filter_may_begin_with_a_negation_but_is_no_option() {
     for command in [
@@ -67,6 +92,7 @@ fn a_filter_may_begin_with_a_negation_but_is_no_option() {
         for (filter, is_valid) in [
             ("-status:completed", true),
             ("-duration>1s a", true),
+            ("-last-error:503", true),
             ("--wait", false),
             ("--hub=a", false),
             ("-y", false),

@@ -249,3 +249,54 @@ fn entities_are_awaited_until_they_have_answered() {
         );
     }
 }
+
+#[test]
+fn an_event_that_changes_the_custom_status_is_not_ignored() {
+    let marked = |words| event::mark_status_change(&history(words)).expect("it has an event");
+    for (later, expected) in [
+        ("|", None),
+        ("| event:Approval", None),
+        ("| event:Aproval", Some("Aproval")),
+    ] {
+        let runs = [
+            history("| timer:1"),
+            marked("| event:Approval"),
+            history(later),
+        ];
+        let ignored = Progress::of(runs).ignored_event;
+        assert_eq!(
+            ignored.as_ref().map(|(name, _)| &**name),
+            expected,
+            "{later}"
+        );
+    }
+    assert_eq!(event::mark_status_change(&history("| fired:1")), None);
+}
+
+#[test]
+fn a_step_has_a_last_error_from_its_first_failure_until_it_succeeds_or_is_given_up() {
+    for (words, expected) in [
+        ("| Charge:1", None),
+        ("| Charge:1 | failed:1 day:2", Some((1, "failed:1"))),
+        (
+            "| Charge:1 | failed:1 day:2 | fired:2 Charge:3",
+            Some((1, "failed:1")),
+        ),
+        (
+            "| Charge:1 | failed:1 day:2 | fired:2 Charge:3 | failed:3 day:4",
+            Some((2, "failed:3")),
+        ),
+        (
+            "| Charge:1 | failed:1 day:2 | fired:2 Charge:3 | ok:3 day:4",
+            None,
+        ),
+        ("| Charge:1 | failed:1 Refund:2", None),
+    ] {
+        let errors = crate::history::retries::last_errors(vec![history(words)]);
+        let found = errors.first().map(|it| {
+            let (_, message) = crate::history::failure::innermost(&it.failure).expect("valid");
+            (it.failures, message)
+        });
+        assert_eq!(found, expected, "{words}");
+    }
+}

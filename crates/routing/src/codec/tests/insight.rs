@@ -44,6 +44,7 @@ fn any_condition() -> impl Strategy<Value = Condition> {
         any_text().prop_map(Condition::Custom),
         any_text().prop_map(Condition::Input),
         any_text().prop_map(Condition::Error),
+        any_text().prop_map(Condition::LastError),
         any_pattern().prop_map(Condition::Id),
         any_pattern().prop_map(Condition::Name),
         option::of(any_text()).prop_map(Condition::Version),

@@ -2,6 +2,7 @@
 
 mod batches;
 mod counts;
+mod problems;
 
 use std::num::NonZeroU32;
 use std::process::ExitCode;

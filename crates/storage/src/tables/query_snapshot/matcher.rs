@@ -1,6 +1,7 @@
 //! Checks instances against a search, and reads their payloads only if the search or its results need them.
 
 use bytes::Bytes;
+use longhaul_engine::history::retries::{self, RUNS_MAX};
 use longhaul_engine::search::{Condition, InstanceSearch};
 use longhaul_engine::{Instance, InstanceKey, InstanceView, TableFault};
 
@@ -47,10 +48,24 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the view of a record if it matches. The record must have the payloads that the search needs.
-    pub(super) fn view(&self, key: &InstanceKey, record: &Record) -> Option<InstanceView> {
-        let instance = record.as_instance()?;
-        let is_wanted = self.wanted.admits(&key.id, instance);
-        is_wanted.then(|| InstanceView::of(key, instance).in_short())
+    pub(super) fn view(
+        &self,
+        key: &InstanceKey,
+        record: &Record,
+        effort: &mut usize,
+    ) -> Result<Option<InstanceView>, TableFault> {
+        let Some(instance) = record.as_instance() else {
+            return Ok(None);
+        };
+        let (mut errors, mut bytes) = (Vec::new(), 0);
+        if self.wanted.needs_history() && self.may_match(key, record) {
+            errors = self
+                .snapshot
+                .errors_of(key, instance, RUNS_MAX, &mut bytes)?;
+            *effort += bytes / SCANNED_BYTES_PER_EFFORT;
+        }
+        let is_wanted = self.wanted.admits_with(&key.id, instance, &errors);
+        Ok(is_wanted.then(|| InstanceView::of(key, instance).in_short()))
     }
 
     /// Reads an instance that must exist, and returns its view if it matches.
@@ -70,9 +85,10 @@ impl<'a> Matcher<'a> {
         };
         self.expects_payloads = self.scans_payloads || instance.failure.is_some();
         if !is_whole && self.lacks_payloads(instance) {
-            return Ok(self.view(key, &self.read_record(key, true, effort)?));
+            let whole = self.read_record(key, true, effort)?;
+            return self.view(key, &whole, effort);
         }
-        Ok(self.view(key, &record))
+        self.view(key, &record, effort)
     }
 
     /// Returns whether a payload that the search needs may have been emptied. Results include the failure and the custom status.
@@ -81,6 +97,7 @@ impl<'a> Matcher<'a> {
         is_emptied(&outline.failure)
             || is_emptied(&outline.custom_status)
             || (self.scans_payloads && is_emptied(&outline.input))
+            || (self.wanted.needs_history() && retries::is_possible(outline))
     }
 
     fn read_record(
@@ -103,9 +120,11 @@ impl<'a> Matcher<'a> {
 
 fn needs_payloads(condition: &Condition) -> bool {
     match condition {
-        Condition::Cause(_) | Condition::Custom(_) | Condition::Input(_) | Condition::Error(_) => {
-            true
-        }
+        Condition::Cause(_)
+        | Condition::Custom(_)
+        | Condition::Input(_)
+        | Condition::Error(_)
+        | Condition::LastError(_) => true,
         Condition::Any(conditions) => conditions.iter().any(needs_payloads),
         Condition::Not(condition) => needs_payloads(condition),
         Condition::LongerThan { .. }

@@ -93,7 +93,7 @@ impl QuerySnapshot {
                     let Some(position) = position_of(key, record, wanted.order) else {
                         continue;
                     };
-                    (position, matcher.view(key, record))
+                    (position, matcher.view(key, record, &mut effort)?)
                 }
                 Next::Paused => continue,
                 Next::End => {
