@@ -141,6 +141,25 @@ export const breakdown = (hub: string, selection: Selection) =>
     refetchInterval: (query) => every(query.state.data?.complete === false ? LATER : SOON)(query),
   });
 
+/** Number of failed instances from which a count is expensive, and the seconds for which all browsers then share one. */
+const MANY_FAILED = 2_000;
+const MANY_FAILED_AGE = 30;
+
+const isExpensive = (counted: api.Breakdown | undefined) =>
+  counted !== undefined && (!counted.complete || counted.total >= MANY_FAILED);
+
+/** The causes of the top-level instances that failed since a time and are still failed. The latest failures are counted first. */
+export const unrepaired = (hub: string, since: string) =>
+  queryOptions({
+    queryKey: [hub, "unrepaired", since],
+    queryFn: ({ signal, queryKey }): Promise<api.Breakdown> => {
+      const age = isExpensive(queryClient.getQueryData(queryKey)) ? MANY_FAILED_AGE : LIST_AGE;
+      const search = { q: `status:failed ended>${since}`, root: true, age };
+      return get<api.Breakdown>(`${path("hubs", hub)}/breakdown`, search, signal).then(rememberCauses);
+    },
+    refetchInterval: (query) => every(isExpensive(query.state.data) ? MANY_FAILED_AGE * 1_000 : 5_000)(query),
+  });
+
 export const attention = (hub: string) =>
   queryOptions({
     queryKey: [hub, "attention"],

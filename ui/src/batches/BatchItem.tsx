@@ -1,27 +1,18 @@
 /** The progress of a bulk action, with the reasons for skipped orchestrations and a button to cancel. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { Link } from "@tanstack/react-router";
-import { type ReactNode, useState } from "react";
+import { useState } from "react";
 import { change, path } from "../api/client";
 import { batchFailures } from "../api/queries";
 import type { Batch } from "../api/types";
 import { BULK_ACTIONS, selectionOf } from "../list/bulkActions";
 import { count } from "../logic/numbers";
-import { outcomeText } from "../logic/outcome";
 import { ChangeButton } from "../parts/Button";
 import { ErrorNote, Loaded } from "../parts/ErrorNote";
 import { Lasted, Time } from "../parts/Time";
+import { JobState } from "./JobState";
 
-/** Words and colours of the states. A job that has ended says nothing about the ends of its orchestrations. */
-const STATES: Record<Batch["state"], [word: string, colour: string]> = {
-  running: ["running", "running"],
-  completed: ["finished", "soft"],
-  canceled: ["canceled", "terminated"],
-  failed: ["stopped by an error", "failed"],
-};
-
-/** `title` is the heading: the name of the action, or a link to its page. The page has its own, longer outcome. */
-export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: ReactNode; withOutcome?: boolean }) {
+export function BatchItem({ batch }: { batch: Batch }) {
   const client = useQueryClient();
   const [open, setOpen] = useState(false);
   const cancel = useMutation({
@@ -32,14 +23,12 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
   const total = Math.max(seen, batch.expected ?? 0);
   const odd = batch.skipped + batch.failed;
   const unmatched = (batch.unmatched ?? 0) - (batch.withParent ?? 0);
-  const [word, colour] = STATES[batch.state];
-  const outcome = withOutcome && batch.outcome && outcomeText(batch, { ...batch.outcome, changed: batch.done });
   return (
     <>
       <div className="line">
-        {title}
+        <h1>{BULK_ACTIONS[batch.action].title}</h1>
         <span className="grow wrap soft">{selectionOf(batch)}</span>
-        <span className={colour}>{word}</span>
+        <JobState batch={batch} />
         {batch.state === "running" && (
           <ChangeButton
             needs={{ right: "manage", hub: batch.hub }}
@@ -67,6 +56,7 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
         {batch.withParent !== undefined && <span>{count(batch.withParent)} rewound with a parent</span>}
         {unmatched > 0 && <span>{count(unmatched)} no longer matched</span>}
         {batch.newInstanceIds === false && <span>old instances replaced</span>}
+        {batch.force && <span>forced</span>}
         {batch.noHold && <span>gives up on held work</span>}
         {batch.from !== undefined && <span className="wrap">from step {batch.from}</span>}
         {odd > 0 && (
@@ -83,7 +73,6 @@ export function BatchItem({ batch, title, withOutcome }: { batch: Batch; title: 
         {batch.reason && <span className="wrap">“{batch.reason}”</span>}
       </div>
       {batch.interrupted && <p className="soft small">The job was interrupted, so the counts may omit some changes.</p>}
-      {outcome && <p className={outcome.tone === "warning" ? "failed" : undefined}>{outcome.text}</p>}
       {(batch.error || cancel.error) && <ErrorNote error={cancel.error ?? new Error(batch.error)} />}
       {open && <Failures batch={batch} />}
     </>

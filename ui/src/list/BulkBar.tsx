@@ -3,7 +3,7 @@ import { Link } from "@tanstack/react-router";
 import { useState } from "react";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
 import type { BatchAction, OrchestrationRow } from "../api/types";
-import { hasAttention } from "../logic/filter";
+import { hasAttention, hasLastError } from "../logic/filter";
 import { plural } from "../logic/numbers";
 import { Button, ChangeButton } from "../parts/Button";
 import { useObstacle } from "../parts/useObstacle";
@@ -86,6 +86,7 @@ function likelyActions(q: string, rows: OrchestrationRow[]): BatchAction[] {
   if (all((row) => row.status === "Failed")) return ["rewind"];
   if (all((row) => row.status === "Suspended" || row.attention?.reason === "suspended")) return ["resume"];
   if (all((row) => ["retrying", "parked", "held"].includes(row.attention?.reason ?? ""))) return ["retry", "terminate"];
+  if (hasLastError(q) && rows.length > 0) return ["retry"];
   // With another filter, the next page may have orchestrations that are fine.
   return hasAttention(q) && rows.length > 0 ? ["terminate"] : [];
 }

@@ -13,6 +13,8 @@ import { ErrorNote, Loading } from "../parts/ErrorNote";
 import { Check, TextField } from "../parts/Field";
 import { StatusSign } from "../parts/Status";
 import { BULK_ACTIONS } from "./bulkActions";
+import { troubleOf } from "./columns";
+import { ForceRetry } from "./ForceRetry";
 import { TermWarnings } from "./Terms";
 
 export type Which = { instanceIds: string[] } | { q: string; root: boolean; asOf: string; zone?: string };
@@ -33,6 +35,7 @@ export function BulkDialog({
   const about = BULK_ACTIONS[action];
   const [reason, setReason] = useState("");
   const [recursive, setRecursive] = useState(true);
+  const [force, setForce] = useState(false);
   const [replaces, setReplaces] = useState(false);
   const [step, setStep] = useState("");
   const from = step.trim();
@@ -44,6 +47,7 @@ export function BulkDialog({
     action,
     ...which,
     ...(reason && { reason }),
+    ...(force && { force }),
     ...(about.children && { recursive }),
     ...(action === "restart" && { newInstanceIds: !replaces }),
     ...(from && { from }),
@@ -96,6 +100,7 @@ export function BulkDialog({
                 root: which.root,
               }
             : { ids: which.instanceIds }),
+          force,
           reason,
           recursive: about.children !== undefined && recursive,
           "same-id": replaces,
@@ -108,6 +113,7 @@ export function BulkDialog({
     >
       <p className="soft">{about.means}</p>
       {plan.error ? <ErrorNote error={plan.error} /> : plan.data ? <Plan plan={plan.data} /> : <Loading />}
+      {action === "retry" && <ForceRetry sample={plan.data?.sample ?? []} value={force} onChange={setForce} />}
       {action !== "restart" && action !== "purge" && (
         <TextField
           label="Reason"
@@ -159,8 +165,8 @@ function Plan({ plan }: { plan: BatchPlan }) {
         {plan.sample.map((row) => (
           <li key={row.instanceId} className="line">
             <StatusSign status={row.status} />
-            <span className="mono clip grow">{row.instanceId}</span>
-            <span className="faint clip">{row.attention?.text ?? row.cause ?? row.name}</span>
+            <span className="mono sample-id">{row.instanceId}</span>
+            <span className="faint clip">{troubleOf(row) ?? row.cause ?? row.name}</span>
           </li>
         ))}
         {rest > 0 && <li className="faint">and {count(rest)} more</li>}

@@ -6,6 +6,7 @@ import type { ListSearch } from "../logic/address";
 import { includesChildren, term, withTerms } from "../logic/filter";
 import { type PeriodField, periodOf, PERIODS, withPeriod } from "../logic/periods";
 import { PeriodChoice } from "../parts/PeriodChoice";
+import { useNarrow } from "../parts/useNarrow";
 import { FilterHelp } from "./FilterHelp";
 import { RangeDialog } from "./RangeDialog";
 import { Views } from "./Views";
@@ -22,6 +23,8 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
   const [text, setText] = useState(q);
   useEffect(() => setText(q), [q]);
   const [range, setRange] = useState<PeriodField>();
+  const isNarrow = useNarrow();
+  const [isUnfolded, setUnfolded] = useState(false);
   const field = useRef<HTMLInputElement>(null);
   const known = useQuery(names(hub)).data?.orchestrations ?? [];
   const submit = (event: FormEvent) => {
@@ -44,48 +47,57 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
         />
         <kbd aria-hidden="true">/</kbd>
       </div>
-      <FilterHelp
-        add={(example) => {
-          setText(withTerms(text, example));
-          // The menu gives the focus back to its button when it closes.
-          setTimeout(() => field.current?.focus(), 50);
-        }}
-      />
-      <Views search={search} show={show} />
-      <select
-        className="choice"
-        aria-label="Filter by: Name"
-        value=""
-        onChange={(event) => show({ q: `${q} ${event.target.value}`.trim() })}
-      >
-        <option value="" disabled>
-          Name
-        </option>
-        {known.map(({ name }) => (
-          <option key={name} value={term("name", name)}>
-            {name}
-          </option>
-        ))}
-      </select>
-      {FIELDS.map(([field, label]) => (
-        <PeriodChoice
-          key={field}
-          label={label}
-          periods={PERIODS}
-          value={periodOf(q, field)}
-          onChoose={(id) => show({ q: withPeriod(q, field, id) })}
-          onRange={() => setRange(field)}
-        />
-      ))}
-      <label className="check">
-        <input
-          type="checkbox"
-          checked={children === true || includesChildren(q)}
-          disabled={includesChildren(q)}
-          onChange={(event) => show({ children: event.target.checked ? true : undefined } as ListSearch)}
-        />
-        Sub-orchestrations
-      </label>
+      {isNarrow && (
+        <button type="button" className="button" aria-expanded={isUnfolded} onClick={() => setUnfolded(!isUnfolded)}>
+          Options
+        </button>
+      )}
+      {(!isNarrow || isUnfolded) && (
+        <>
+          <FilterHelp
+            add={(example) => {
+              setText(withTerms(text, example));
+              // The menu gives the focus back to its button when it closes.
+              setTimeout(() => field.current?.focus(), 50);
+            }}
+          />
+          <Views search={search} show={show} />
+          <select
+            className="choice"
+            aria-label="Filter by: Name"
+            value=""
+            onChange={(event) => show({ q: `${q} ${event.target.value}`.trim() })}
+          >
+            <option value="" disabled>
+              Name
+            </option>
+            {known.map(({ name }) => (
+              <option key={name} value={term("name", name)}>
+                {name}
+              </option>
+            ))}
+          </select>
+          {FIELDS.map(([field, label]) => (
+            <PeriodChoice
+              key={field}
+              label={label}
+              periods={PERIODS}
+              value={periodOf(q, field)}
+              onChoose={(id) => show({ q: withPeriod(q, field, id) })}
+              onRange={() => setRange(field)}
+            />
+          ))}
+          <label className="check">
+            <input
+              type="checkbox"
+              checked={children === true || includesChildren(q)}
+              disabled={includesChildren(q)}
+              onChange={(event) => show({ children: event.target.checked ? true : undefined } as ListSearch)}
+            />
+            Sub-orchestrations
+          </label>
+        </>
+      )}
       {range && (
         <RangeDialog q={q} field={range} onChoose={(next) => show({ q: next })} onClose={() => setRange(undefined)} />
       )}

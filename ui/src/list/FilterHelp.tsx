@@ -8,6 +8,7 @@ const EXAMPLES: [term: string, finds: string][] = [
   ["status:running,pending", "Any of these statuses"],
   ["-error:declined", "A minus negates any term"],
   ["error:timeout", "Text in the error"],
+  ["last-error:503", "Text in the last error of a step that is being retried, or * for any"],
   ["name:Order*", "A name or name prefix"],
   ["duration>10s", "Time from creation to completion, or until now"],
   ["created>-1h", "Created in the last hour"],

@@ -37,14 +37,16 @@ export function Terms({ terms, show }: { terms: Term[]; show: Show }) {
   );
 }
 
-/** The server's warnings about terms that may be meant otherwise than they were read. */
+/** The server's warnings about terms that may be meant otherwise than they were read, or that exclude nothing. */
 export function TermWarnings({ terms }: { terms: Term[] }) {
-  return terms.map(
-    ({ warning }, index) =>
-      warning && (
-        <p key={index} className="note warning wrap" role="status">
-          {warning}
-        </p>
-      ),
-  );
+  return terms
+    .flatMap(({ warning, unmatched }) => [warning, unmatched])
+    .map(
+      (warning, index) =>
+        warning && (
+          <p key={index} className="note warning wrap" role="status">
+            {warning}
+          </p>
+        ),
+    );
 }

@@ -24,7 +24,7 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
   retry: {
     title: "Retry now",
     means:
-      "Steps that have failed more than once and are waiting for their next attempt are retried now. Parked work is offered to workers. Fix the error first.",
+      "Steps that are waiting for their next attempt are retried now. Parked work is offered to workers. Fix the error first.",
   },
   suspend: {
     title: "Suspend",

@@ -110,13 +110,21 @@ function sorted(id: "created" | "ended", name: string, order: Order, setOrder: (
   } as const;
 }
 
-/** The reason for attention or the cause of a failure, else the custom status. */
+/** Returns why an instance needs attention and the error that it is retrying, if either applies. */
+export function troubleOf({ attention, lastError }: OrchestrationRow): string | undefined {
+  if (!lastError) return attention?.text;
+  if (!attention) return `retrying ${lastError.step}: ${lastError.cause}`;
+  return attention.name === lastError.step ? `${attention.text}: ${lastError.cause}` : attention.text;
+}
+
+/** The trouble of an open instance or the cause of a failure, else the custom status. */
 export function Latest({ row }: { row: OrchestrationRow }) {
   const { failure, cause = failure, customStatus = "" } = row;
-  if (row.attention)
+  const trouble = troubleOf(row);
+  if (trouble)
     return (
-      <span className="stuck" title={row.attention.text}>
-        {row.attention.text}
+      <span className="stuck" title={trouble}>
+        {trouble}
       </span>
     );
   if (cause)

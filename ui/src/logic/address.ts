@@ -91,7 +91,7 @@ export function entitySearch(raw: Record<string, unknown>): EntitySearch {
 export const RECENT = PERIODS.filter(({ id }) => id !== "yesterday");
 
 export interface OverviewSearch {
-  /** Id of a period. Default: the last 15 minutes. */
+  /** Id of a period. Default: the one that was chosen last, or else the last 15 minutes. */
   period?: string;
   /** Task hub. Default: the one that was shown last. */
   hub?: string;

@@ -13,7 +13,7 @@ export function words(q: string): string[] {
 
 /** Returns the field of a word in lower case, such as `status` or `-status`; undefined for the beginning of an id. */
 export function fieldOf(word: string): string | undefined {
-  return /^(-?\w+)[:=<>]/.exec(word)?.[1]!.toLowerCase();
+  return /^(-?(?:last-error|\w+))[:=<>]/i.exec(word)?.[1]!.toLowerCase();
 }
 
 /** Returns a term for an exact value, quoted unless it is a plain word. */
@@ -68,6 +68,14 @@ export function withStatus(q: string, status: string): string {
 export const ANY_ATTENTION = "attention:any";
 export const NOT_ENDED = "status:pending,running,suspended";
 
+/** The term for all instances that are retrying a step. */
+export const ANY_LAST_ERROR = "last-error:*";
+
+/** Whether a filter text selects instances that are retrying a step. */
+export function hasLastError(q: string): boolean {
+  return words(q).some((word) => fieldOf(word) === "last-error");
+}
+
 /** Whether a filter text selects instances that need attention. */
 export function hasAttention(q: string): boolean {
   return words(q).some((word) => fieldOf(word) === "attention");
@@ -75,7 +83,7 @@ export function hasAttention(q: string): boolean {
 
 /** Whether the list of a filter text has sub-orchestrations in any case. It is often one of them that needs attention. */
 export function includesChildren(q: string): boolean {
-  return hasAttention(q) || words(q).some((word) => /^(parent[:=]|root[:=](false|no)$)/i.test(word));
+  return hasAttention(q) || hasLastError(q) || words(q).some((word) => /^(parent[:=]|root[:=](false|no)$)/i.test(word));
 }
 
 /** Returns the filter for the rows of a list. An order by the end leaves out those that have not ended. */

@@ -8,6 +8,8 @@ interface Preferences {
   time: TimeStyle;
   /** The task hub that was shown last; empty at the first visit. */
   hub: string;
+  /** The period that was last chosen for the overview; empty if none was. */
+  period: string;
   /** Hidden columns of the list. */
   hidden: string[];
   live: boolean;
@@ -19,6 +21,7 @@ const DEFAULTS: Preferences = {
   theme: "system",
   time: "relative",
   hub: "",
+  period: "",
   hidden: ["updated"],
   live: true,
   views: [],

@@ -10,7 +10,7 @@ import { Clock } from "../parts/Time";
 export function Figures({ hub, data }: { hub: string; data: Overview }) {
   const series = knownSeries(data);
   const total = (rates: Values) => totalOf(rates, series.stepSeconds);
-  const newest = (values: Values) => values.findLast((value) => value !== null);
+  const { latencies = {}, knownSince } = data;
   const [started, failed, completed] = [total(series.started), total(series.failed), total(series.completed)];
   const { queued = 0, held = 0 } = data.hubs.find(({ name }) => name === hub) ?? {};
   const figure = (title: string, value: string, remark: string, chart: ReactNode) => (
@@ -27,9 +27,9 @@ export function Figures({ hub, data }: { hub: string; data: Overview }) {
       </span>
     </>
   );
-  const times = (title: string, p50: Values, p99: Values) => (
+  const times = (title: string, p50: Values, p99: Values, ms50?: number, ms99?: number) => (
     <div className="card figure">
-      {figure(title, latency(newest(p99)), `p50: ${latency(newest(p50))}`, <SparkLine values={p99} second={p50} />)}
+      {figure(title, latency(ms99), `p50: ${latency(ms50)}`, <SparkLine values={p99} second={p50} />)}
     </div>
   );
   return (
@@ -54,12 +54,30 @@ export function Figures({ hub, data }: { hub: string; data: Overview }) {
         {figure(
           "Waiting work",
           count(queued + held),
-          held > 0 ? `${count(held)} held by limits` : "",
+          held > 0 ? `${count(held)} held by limits` : "now",
           <SparkLine values={series.queued} />,
         )}
       </Link>
-      {times("Queue time, p99", series.dispatchP50Ms, series.dispatchP99Ms)}
-      {times("Execution time, p99", series.turnaroundP50Ms, series.turnaroundP99Ms)}
+      {times(
+        "Queue time, p99",
+        series.dispatchP50Ms,
+        series.dispatchP99Ms,
+        latencies.dispatchP50Ms,
+        latencies.dispatchP99Ms,
+      )}
+      {times(
+        "Execution time, p99",
+        series.turnaroundP50Ms,
+        series.turnaroundP99Ms,
+        latencies.turnaroundP50Ms,
+        latencies.turnaroundP99Ms,
+      )}
+      {knownSince !== undefined && (
+        <p className="soft small known-since">
+          These figures only cover the time since <Clock at={knownSince} />. Nodes keep them for six hours, or until
+          they restart.
+        </p>
+      )}
     </section>
   );
 }

@@ -6,7 +6,7 @@ import type { AttentionGroup, BatchAction, Overview } from "../api/types";
 import { BulkDialog, type Which } from "../list/BulkDialog";
 import { count, plural } from "../logic/numbers";
 import { asHeading, partsOf } from "../logic/phrase";
-import { type Problem, problemsOf } from "../logic/problems";
+import { otherFailures, type Problem, problemsOf } from "../logic/problems";
 import { Advice } from "../parts/Advice";
 import { ChangeButton } from "../parts/Button";
 import { ListLink } from "../parts/Count";
@@ -14,26 +14,28 @@ import { Part, Phrase, Prose } from "../parts/Prose";
 import { Sign } from "../parts/Status";
 import { Lasted, Time } from "../parts/Time";
 import { useRight } from "../parts/useObstacle";
+import { OtherFailures, Uncounted } from "./ProblemNotes";
 import { RaiseLimit } from "./RaiseLimit";
+import { useFailures } from "./useFailures";
 
 /** Number of problems that are shown initially. */
 const FIRST = 5;
-/** Number of failed instances of a task hub after which the server stops counting causes. */
-const CAUSES_COUNTED = 2_000;
 
 type Ask = (action: BatchAction, q: string) => void;
 
 export function Problems({ hub, data }: { hub: string; data: Overview }) {
   const [all, setAll] = useState(false);
   const [asked, setAsked] = useState<{ action: BatchAction; which: Which }>();
-  const problems = problemsOf(data, hub);
-  const ask: Ask = (action, q) => setAsked({ action, which: { q, root: false, asOf: data.asOf } });
+  const { causes, failing, counted, isLoading, isUnreadable } = useFailures(hub, data);
+  const evidence = { ...data, causes, failing };
+  const problems = problemsOf(evidence, hub);
+  const asOf = counted && Date.parse(counted.asOf) > Date.parse(data.asOf) ? counted.asOf : data.asOf;
+  const ask: Ask = (action, q) => setAsked({ action, which: { q, root: false, asOf } });
   const doubts = [
     !useRight({ right: "read", hub }) && "Viewing instance problems requires the “read” permission.",
-    !data.causes && "The causes of failures could not be read.",
+    isLoading && "Looking for failed instances…",
+    isUnreadable && "The causes of failures could not be read.",
     !data.attention?.complete && "Not all orchestrations have been checked yet.",
-    (data.causes ?? []).reduce((sum, cause) => sum + cause.count, 0) >= CAUSES_COUNTED - 1 &&
-      `Only the last ${count(CAUSES_COUNTED)} failures are counted.`,
   ].filter(Boolean);
   return (
     <section className="card problems" aria-label="Problems">
@@ -41,7 +43,7 @@ export function Problems({ hub, data }: { hub: string; data: Overview }) {
         <h2>Problems</h2>
         {problems.length > 0 && <span className="count">{problems.length}</span>}
         <span className="faint small grow roomy">
-          Failures in this period, and work that will probably not finish without intervention
+          Unrepaired failures of any age, and work that will probably not finish without intervention
         </span>
         {problems.length > FIRST && (
           <button type="button" className="json-more small" aria-expanded={all} onClick={() => setAll(!all)}>
@@ -55,8 +57,10 @@ export function Problems({ hub, data }: { hub: string; data: Overview }) {
         ))}
       </ul>
       {(problems.length === 0 || doubts.length > 0) && (
-        <p className="soft">{doubts.join(" ") || "Nothing has failed in this period, and nothing needs attention."}</p>
+        <p className="soft">{doubts.join(" ") || "There are no failed runs, and nothing needs attention."}</p>
       )}
+      {counted && <Uncounted hub={hub} counted={counted} />}
+      <OtherFailures hub={hub} failing={otherFailures(evidence)} />
       {asked && <BulkDialog hub={hub} {...asked} onClose={() => setAsked(undefined)} />}
     </section>
   );

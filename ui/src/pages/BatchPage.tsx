@@ -4,7 +4,6 @@ import { getRouteApi, Link } from "@tanstack/react-router";
 import { batch } from "../api/queries";
 import { BatchItem } from "../batches/BatchItem";
 import { Outcome } from "../batches/Outcome";
-import { BULK_ACTIONS } from "../list/bulkActions";
 import { Crumbs } from "../parts/Crumbs";
 import { Loaded } from "../parts/ErrorNote";
 
@@ -22,7 +21,7 @@ export function BatchPage() {
             </Link>
           </Crumbs>
           <section className="stack batch">
-            <BatchItem batch={job} title={<h1>{BULK_ACTIONS[job.action].title}</h1>} />
+            <BatchItem batch={job} />
           </section>
           {job.action !== "purge" && <Outcome batch={job} />}
         </div>

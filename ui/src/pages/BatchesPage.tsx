@@ -2,8 +2,8 @@
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { batches } from "../api/queries";
-import { BatchItem } from "../batches/BatchItem";
-import { BULK_ACTIONS } from "../list/bulkActions";
+import { BATCH_COLUMNS } from "../batches/columns";
+import { DataTable } from "../parts/DataTable";
 import { Loaded } from "../parts/ErrorNote";
 
 const route = getRouteApi("/hubs/$hub/batches");
@@ -26,27 +26,18 @@ export function BatchesPage() {
                 <Link to="/hubs/$hub/orchestrations" params={{ hub }}>
                   orchestrations
                 </Link>
-                , then retry, start again, suspend, resume, terminate or purge them together.
+                , then rewind, restart, retry, suspend, resume, terminate or purge them together.
               </p>
             </div>
           ) : (
-            <ul className="batches">
-              {items.map((batch) => (
-                <li key={batch.id}>
-                  <BatchItem
-                    batch={batch}
-                    withOutcome
-                    title={
-                      <h2>
-                        <Link to="/hubs/$hub/batches/$id" params={{ hub, id: batch.id }} data-row>
-                          {BULK_ACTIONS[batch.action].title}
-                        </Link>
-                      </h2>
-                    }
-                  />
-                </li>
-              ))}
-            </ul>
+            <DataTable
+              label="Batch jobs"
+              narrow={[["action", "selection", "progress", "outcome"], "state", "started"]}
+              columns={BATCH_COLUMNS}
+              rows={items}
+              rowKey={(batch) => batch.id}
+              hidden={items.some(({ createdBy }) => createdBy) ? [] : ["by"]}
+            />
           )
         }
       </Loaded>

@@ -8,7 +8,7 @@ import { FirstSteps } from "../list/NothingHere";
 import { overviewSearch, RECENT } from "../logic/address";
 import { serverNow } from "../logic/clock";
 import { minutesOf } from "../logic/periods";
-import { usePreference } from "../logic/preferences";
+import { prefer, usePreference } from "../logic/preferences";
 import { ClusterBar } from "../overview/ClusterBar";
 import { Figures } from "../overview/Figures";
 import { Names } from "../overview/Names";
@@ -22,7 +22,9 @@ const route = getRouteApi("/");
 
 export function OverviewPage() {
   const home = useHomeHub();
-  const { period = RECENT[0]!.id, hub = home } = route.useSearch();
+  const preferred = usePreference("period");
+  const usual = RECENT.find(({ id }) => id === preferred) ?? RECENT[0]!;
+  const { period = usual.id, hub = home } = route.useSearch();
   const style = usePreference("time");
   const navigate = route.useNavigate();
   const query = useQuery(overview(hub, period, () => minutesOf(period, serverNow(), style)));
@@ -33,7 +35,10 @@ export function OverviewPage() {
         <h1 className="grow">Overview</h1>
         <PeriodSegments
           value={period}
-          onChoose={(id) => void navigate({ search: (old) => overviewSearch({ ...old, period: id }), replace: true })}
+          onChoose={(id) => {
+            prefer("period", id);
+            void navigate({ search: (old) => overviewSearch({ ...old, period: id }), replace: true });
+          }}
         />
         {mayStart && (
           <Link to="/hubs/$hub/orchestrations" params={{ hub }} search={{ start: "new" }} className="button roomy">

@@ -84,6 +84,7 @@ export function overview(shop: Shop, minutes: number): Overview {
       workers: 4,
     },
     series: { from: iso((last - points) * stepSeconds * 1_000), stepSeconds, ...all },
+    latencies: { dispatchP50Ms: 1.4, dispatchP99Ms: 12, turnaroundP50Ms: 50, turnaroundP99Ms: 1_400 },
     ...(minutes > KNOWN_MINUTES && { knownSince: iso(shop.born - KNOWN_MINUTES * 60_000) }),
     causes: breakdown(shop, "").causes.map((cause) => ({ hub: "default", ...cause })),
     attention: attention(shop, "default"),

@@ -1,7 +1,8 @@
 /** Tests that dialogs and menus can be read and used on a phone. pages.test.ts does so for the pages. */
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { openWorld, visit, type World } from "../support/browser";
+import type { BatchPlan } from "../../src/api/types";
+import { alter, follow, openWorld, visit, type World } from "../support/browser";
 import { misfits } from "../support/layout";
 
 let world: World;
@@ -12,7 +13,12 @@ const LIST = "/hubs/default/orchestrations";
 const button = (name: string) => (page: Page) => page.getByRole("button", { name, exact: true }).first().click();
 const OPENED: [name: string, path: string, open: (page: Page) => Promise<unknown>, shows: string][] = [
   ["start", LIST, button("Start…"), "Instance ID"],
-  ["range", LIST, (page) => page.getByLabel("Ended").selectOption("range…"), "Time in"],
+  [
+    "range",
+    LIST,
+    (page) => button("Options")(page).then(() => page.getByLabel("Ended").selectOption("range…")),
+    "Time in",
+  ],
   ["rewind of all", `${LIST}?q=status:failed`, button("Rewind all matches…"), "will be changed"],
   ["rewind", `${LIST}/charge-48199`, button("Rewind…"), "will run again"],
   ["restart", `${LIST}/charge-48199`, button("Restart…"), "Use a new instance ID"],
@@ -42,6 +48,25 @@ for (const [name, path, open, shows] of OPENED) {
     await close();
   });
 }
+
+test("on a phone, the list begins in the upper half of the screen", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, LIST, { width: 390, height: 800 });
+  const list = await page.getByRole("region", { name: "Orchestrations", exact: true }).boundingBox();
+  expect(list!.y).toBeLessThan(400);
+  await close();
+});
+
+test("the dialog of a batch job shows whole IDs beside long errors", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, "/connect", { width: 390, height: 800 });
+  await alter<BatchPlan>(page, "hubs/default/batches", ({ sample }) =>
+    Object.assign(sample[0]!, { instanceId: "upgrade-tenant-aurora-2026-11", cause: "it is down ".repeat(20) }),
+  );
+  await follow(page, `${LIST}?q=status:failed`);
+  await button("Rewind all matches…")(page);
+  const id = page.getByRole("dialog").getByText("upgrade-tenant-aurora-2026-11");
+  expect(await id.evaluate((it) => it.scrollWidth <= it.clientWidth)).toBe(true);
+  await close();
+});
 
 test("the check notices cut texts and hidden buttons", async () => {
   const { page, close } = await visit(world.browser, world.server.url, "/hubs", { width: 390, height: 800 });

@@ -1,6 +1,6 @@
 /** Tests that pages show nothing untrue in states that are brief or rare: after a job, a change of leaders, a failure. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { Batch, Cluster, Hub, PhrasePart, Why } from "../../src/api/types";
+import type { Batch, Breakdown, Cluster, Hub, Overview, PhrasePart, Why } from "../../src/api/types";
 import { inParts } from "../fake/phrase";
 import { alter, follow, openWorld, visit, type World } from "../support/browser";
 
@@ -16,6 +16,36 @@ test("ends by name say from when on they are known", async () => {
   await page.getByText("Open now, and ended in this period").waitFor();
   await follow(page, "/?period=-7d");
   await page.getByText(/Open now, and ended since .*\d\d:\d\d/).waitFor();
+  await close();
+});
+
+test("figures cover their whole period or say since when, and the period is remembered", async () => {
+  const { page, close } = await open("/");
+  const figures = page.getByRole("region", { name: "Figures" });
+  await figures.getByText("p50: 50 ms").waitFor();
+  expect(await figures.getByText("only cover the time since").count()).toBe(0);
+  await page.getByRole("button", { name: "7 days" }).click();
+  await page.goto("/");
+  await page.getByRole("button", { name: "7 days", pressed: true }).waitFor();
+  await figures.getByText("only cover the time since").waitFor();
+  await close();
+});
+
+test("an old failure stays a problem, and its button has no period", async () => {
+  const { page, close } = await open("/connect");
+  await alter<Overview>(page, "overview*", (overview) => void (overview.causes = []));
+  await alter<Breakdown>(page, "hubs/default/breakdown*", (counted) => {
+    const last = "2020-01-01T00:00:00Z";
+    counted.causes = [{ ...counted.causes[0]!, count: 60, last, q: `cause:0 ended>${last}` }];
+    Object.assign(counted, { complete: false, searchedTo: last });
+  });
+  await follow(page, "/");
+  const problems = page.getByRole("region", { name: "Problems" });
+  await problems.getByText("Links and buttons include older ones").waitFor();
+  await problems.getByText(/ChargeCard.* failed 38 times/).waitFor();
+  const plan = page.waitForRequest((request) => request.method() === "POST" && request.url().endsWith("/batches"));
+  await problems.getByRole("button", { name: "Rewind 60…" }).click();
+  expect((await plan).postDataJSON()).toMatchObject({ q: "status:failed cause:0 root:true" });
   await close();
 });
 

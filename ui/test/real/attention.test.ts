@@ -93,3 +93,27 @@ test("eight orchestrations that are stuck for six reasons are found and repaired
   expect(complaints).toEqual([]);
   await close();
 });
+
+test("instances in their first backoff show their error, and are retried together", { retry: 0 }, async () => {
+  const ids = ["renewal-1", "renewal-2"];
+  for (const instanceId of ids)
+    await world.ask("orchestrations", { name: "patient_flow", instanceId, input: instanceId });
+  const q = encodeURIComponent("last-error:closed -id:x,y");
+  const { page, complaints, close } = await visit(
+    world.browser,
+    world.server.url,
+    `/hubs/default/orchestrations?q=${q}`,
+  );
+  await expect.poll(() => page.getByText(/retrying settle: .*the bank is closed/).count()).toBe(2);
+  await page.getByRole("button", { name: "Retry all matches now…" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("excludes none of the selected instances").waitFor();
+  await dialog.getByText("skipped unless you select Force").waitFor();
+  await dialog.getByLabel(/^Force/).check();
+  expect(await dialog.locator(".command code").innerText()).toContain("--force");
+  await dialog.getByLabel("Type “default” to confirm").fill("default");
+  await dialog.getByRole("button", { name: "Retry now" }).click();
+  for (const id of ids) await world.reaches(id, "Completed");
+  expect(complaints).toEqual([]);
+  await close();
+});
