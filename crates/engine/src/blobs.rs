@@ -215,7 +215,7 @@ pub fn in_use(
     tables: &mut dyn Tables,
     key: &InstanceKey,
 ) -> Result<BTreeSet<Arc<str>>, TableFault> {
-    let mut found: BTreeSet<Arc<str>> = in_history(tables, key)?.into_keys().collect();
+    let mut found: BTreeSet<Arc<str>> = in_history_and_rewinds(tables, key)?.into_keys().collect();
     let state = tables
         .entity(key)?
         .and_then(|entity| entity.state.as_deref());
@@ -256,11 +256,39 @@ pub(crate) fn in_history(
                 .extend(parent.clone());
         }
     }
-    let mut children = BTreeMap::new();
     let runs = committed_history(tables, key)?.unwrap_or_default();
-    for event in runs.into_iter().flat_map(Frames::new).map_while(Result::ok) {
+    let events = runs.into_iter().flat_map(Frames::new).map_while(Result::ok);
+    add_events(&mut found, parent.as_ref(), events);
+    Ok(found)
+}
+
+/// Returns the references of [`in_history`], and those in the events that rewinds have removed.
+pub(crate) fn in_history_and_rewinds(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+) -> Result<References, TableFault> {
+    let mut found = in_history(tables, key)?;
+    if let Some(instance) = tables.instance(key)?
+        && let Some(rewinds) = instance.rewinds.clone()
+    {
+        let parent = instance.parent.as_ref().map(|it| it.instance.clone());
+        for record in &rewinds.kept {
+            add_events(&mut found, parent.as_ref(), record.read(tables, key)?);
+        }
+    }
+    Ok(found)
+}
+
+/// Adds the references in the events of one execution, each with the records that may share it.
+pub(crate) fn add_events(
+    found: &mut References,
+    parent: Option<&InstanceId>,
+    events: impl IntoIterator<Item = Bytes>,
+) {
+    let mut children = BTreeMap::new();
+    for event in events {
         let sharer = match read(&event) {
-            Stored::Started { .. } | Stored::Completed => parent.clone(),
+            Stored::Started { .. } | Stored::Completed => parent.cloned(),
             Stored::ChildCreated(child) => {
                 children.insert(child.id, child.instance.clone());
                 Some(child.instance)
@@ -279,5 +307,4 @@ pub(crate) fn in_history(
                 .extend(sharer.clone());
         }
     }
-    Ok(found)
 }

@@ -18,6 +18,7 @@ use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
 use crate::history::History;
 use crate::lists::{Map, Queue};
+use crate::removed::Rewinds;
 
 /// Format in which a history is written. A worker or client that uses another one may not be able to replay it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -108,6 +109,8 @@ pub struct Instance {
     pub locks: BTreeMap<Arc<str>, SectionLocks>,
     /// Committed history of this generation.
     pub history: History,
+    /// The events that rewinds have removed; `None` unless a rewind is recorded.
+    pub rewinds: Option<Arc<Rewinds>>,
     /// Whether the history holds an ExecutionRewound, which workers must not be shown.
     pub rewound: bool,
     /// Whether a turn is due even if the inbox is empty, because a rewound execution has not been replayed yet, or a client has asked

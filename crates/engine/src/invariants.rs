@@ -1,5 +1,7 @@
 //! Invariants of every instance and entity after every command. Each has an id and a row in `docs/internals/invariants.md`.
 
+use longhaul_types::limits;
+
 use crate::commands::rewind::late;
 use crate::entity::{Entity, Queued};
 use crate::instance::{Hold, InboxKind, InboxMessage, Instance, LateEvents, Status};
@@ -98,7 +100,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         .iter()
         .map(|run| run.len() as u64)
         .sum();
-    let rules: [(&'static str, &'static str, bool); 13] = [
+    let rules: [(&'static str, &'static str, bool); 14] = [
         (
             "INV-1",
             "an instance has a completion time exactly if it has ended",
@@ -166,6 +168,16 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
             "the tail is part of the history",
             tail_bytes <= instance.history.bytes
                 && (instance.history.sealed > 0 || tail_bytes == instance.history.bytes),
+        ),
+        (
+            "INV-17",
+            "recorded rewinds are counted, in order, and within the limits",
+            instance.rewinds.as_deref().is_none_or(|it| {
+                it.kept.is_sorted_by(|a, b| a.number < b.number)
+                    && it.kept.last().is_none_or(|last| last.number <= it.count)
+                    && it.kept.len() <= limits::RECORDED_REWINDS_MAX
+                    && it.bytes() <= limits::REMOVED_BYTES_MAX
+            }),
         ),
         (
             "INV-8",

@@ -34,6 +34,7 @@ pub mod outbox;
 pub mod outstanding;
 pub mod query;
 pub mod read_budget;
+pub mod removed;
 pub mod requests;
 pub mod seal;
 pub mod search;

@@ -356,6 +356,7 @@ mod tests {
             children: Default::default(),
             locks: BTreeMap::new(),
             history: History::default(),
+            rewinds: None,
             rewound: false,
             replay_pending: false,
             late_events: Default::default(),

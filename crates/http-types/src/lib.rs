@@ -22,6 +22,7 @@ mod json_text;
 mod live;
 mod non_determinism;
 mod orchestrations;
+mod past_rewinds;
 mod overview;
 mod path;
 mod phrase;
@@ -63,6 +64,7 @@ pub use entities::{
     SignalRequest, StateSize,
 };
 pub use history::{History, HistoryEvent, HistoryEventType};
+pub use past_rewinds::{PastRewind, PastRewinds, RemovedStep};
 pub use hubs::{
     Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, OnCodeMismatch, Retention,
     RetentionAge,

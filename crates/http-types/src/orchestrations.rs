@@ -160,6 +160,8 @@ pub struct Orchestration {
     pub partition: u16,
     /// Number of events in the history.
     pub history_events: Option<u64>,
+    /// Number of recorded rewinds, which the `rewinds` route lists. Absent if there are none.
+    pub recorded_rewinds: Option<u32>,
     /// External events that a failed instance has not processed. Absent if there are none.
     pub late_events: Option<LateEvents>,
     /// Actions that the instance currently allows.

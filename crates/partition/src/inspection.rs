@@ -14,6 +14,7 @@ use longhaul_dispatch::{
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
+use longhaul_engine::removed::Rewinds;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{
     Entity, InstanceKey, LateEvents, Now, ReadBudget, Status, TableFault, Tables,
@@ -33,6 +34,10 @@ pub struct Inspection {
     pub at: Timestamp,
     /// Its stored record.
     pub record: Recorded,
+    /// The recorded rewinds of an instance.
+    pub rewinds: Option<Arc<Rewinds>>,
+    /// Encoded `TraceContext` of an instance.
+    pub parent_trace: Option<Bytes>,
     /// The state of its turn, or of its batch of operations; `None` if there is none.
     pub work: Option<ItemStatus>,
     /// The activities, timers, children and locks that it waits for, in this order, at most [`AWAITED_MAX`] of them.
@@ -357,6 +362,8 @@ impl Here<'_> {
         let inspection = Inspection {
             at: self.now.real(),
             record,
+            rewinds: instance.rewinds.clone(),
+            parent_trace: instance.parent_trace.clone(),
             work: report::turn_status(self.dispatcher, (key, instance), (self.node, self.now)),
             awaited,
             more,
@@ -395,6 +402,8 @@ impl Here<'_> {
         let inspection = Inspection {
             at: self.now.real(),
             record,
+            rewinds: None,
+            parent_trace: None,
             work: report::batch_status(self.dispatcher, (key, entity), (self.node, self.now)),
             awaited: Vec::new(),
             more: 0,

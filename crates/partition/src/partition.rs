@@ -10,6 +10,7 @@ use longhaul_dispatch::{
     AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge,
     WorkKind, report,
 };
+use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
@@ -221,6 +222,37 @@ impl Partition {
     pub async fn history(&self, key: &InstanceKey) -> Result<Option<CommittedHistory>, ReadError> {
         self.barrier().await?;
         self.read_history(key)
+    }
+
+    /// Returns the events that a rewind has removed, with the execution that it replaced; `None` if they are not kept.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn removed_events(
+        &self,
+        key: &InstanceKey,
+        rewind: u32,
+    ) -> Result<Option<CommittedHistory>, ReadError> {
+        self.barrier().await?;
+        let (mut first, mut runs) = (None::<RewindRecord>, Vec::new());
+        // The lock is released after each row, so the instance may be purged or replaced in between.
+        for number in 0.. {
+            let mut core = self.shared.core.lock();
+            let instance = core.tables.instance(key)?;
+            let found = instance.and_then(|it| it.rewinds.as_ref()?.get(rewind).cloned());
+            let Some(record) = found.filter(|it| *first.get_or_insert_with(|| it.clone()) == *it)
+            else {
+                return Ok(None);
+            };
+            if number == record.runs {
+                break;
+            }
+            runs.push(core.tables.history(key, &record.rows(), number)?);
+        }
+        Ok(first.map(|record| CommittedHistory {
+            execution: record.execution,
+            runs,
+        }))
     }
 
     /// Returns the history of an instance as far as this replica has applied it.

@@ -27,6 +27,7 @@ mod instance_counts;
 mod list;
 mod message;
 mod partition;
+mod rewinds;
 #[cfg(test)]
 pub(crate) mod samples;
 #[cfg(test)]
@@ -56,4 +57,5 @@ pub use partition::{
     PartitionRow, Position, decode_partition_row, map as map_from_wire, map_to_wire,
     put_partition_row,
 };
+pub use rewinds::{rewinds_from_wire, rewinds_to_wire};
 pub use waiting::{IndexRow, decode_class, decode_index_row, put_class, put_index_row};

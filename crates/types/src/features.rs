@@ -166,6 +166,8 @@ features! {
         "Failed instances drop external events instead of [keeping them for a rewind](../develop/rewinding.md#events-sent-after-the-failure).";
     RewindEndsSuspension: 8, Catalog, "end a suspension in a rewind",
         "If an instance failed while it was being suspended, its rewind repeats a step until you suspend and resume the instance.";
+    RewindRecords: 8, Catalog, "keep the events that a rewind removes",
+        "Rewinds do not [keep the events that they remove](../develop/rewinding.md#viewing-removed-steps).";
     ForcedTurns: 8, Catalog, "replay an instance on request",
         "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
     LastErrors: 8, Links, "search by last error",

@@ -49,6 +49,13 @@ pub const HISTORY_EVENTS_DEFAULT: u64 = 100_000;
 /// Bytes of a history, unless set otherwise. Our choice.
 pub const HISTORY_BYTES_DEFAULT: u64 = 256 << 20;
 
+/// Rewinds of one instance whose removed events are kept. Our choice. All replicas must agree on it, so another value needs a
+/// [`Feature`](crate::Feature).
+pub const RECORDED_REWINDS_MAX: usize = 20;
+
+/// Bytes of the removed events of all these rewinds. Our choice. Another value also needs a feature.
+pub const REMOVED_BYTES_MAX: u64 = 16 << 20;
+
 /// Task hubs of one cluster, including those whose content is still being removed. Our choice: it bounds how many hubs
 /// clients can create by using new names.
 pub const HUBS_MAX: usize = 10_000;

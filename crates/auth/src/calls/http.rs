@@ -158,6 +158,26 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         READ,
     ),
     (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds",
+        READ,
+    ),
+    (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history",
+        READ,
+    ),
+    (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/{index}/payload",
+        READ,
+    ),
+    (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/export",
+        READ,
+    ),
+    (
         "POST",
         "/api/v1/hubs/{hub}/orchestrations/{id}/raise-event",
         START,

@@ -112,7 +112,7 @@ fn keep(context: &mut Context<'_>, hub: HubId, reference: Arc<str>) -> Result<()
 /// Makes tombstones for an instance that is about to be deleted.
 pub(crate) fn bury_all(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
     if purges_blobs(context, key) {
-        let references = blobs::in_history(context.tables, key)?;
+        let references = blobs::in_history_and_rewinds(context.tables, key)?;
         bury(context, key, references, Duration::ZERO);
     }
     bury_inbox(context, key, &[])
@@ -122,6 +122,22 @@ pub(crate) fn bury_all(context: &mut Context<'_>, key: &InstanceKey) -> Result<(
 pub(crate) fn bury_history(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
     if purges_blobs(context, key) {
         let references = blobs::in_history(context.tables, key)?;
+        bury(context, key, references, REPLACED_DELAY);
+    }
+    Ok(())
+}
+
+/// Makes tombstones for events that a rewind has removed, and that are not kept any longer.
+pub(crate) fn bury_removed(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    events: &[Bytes],
+) -> Result<(), TableFault> {
+    if purges_blobs(context, key) {
+        let instance = context.tables.instance(key)?;
+        let parent = instance.and_then(|it| Some(it.parent.as_ref()?.instance.clone()));
+        let mut references = References::new();
+        blobs::add_events(&mut references, parent.as_ref(), events.iter().cloned());
         bury(context, key, references, REPLACED_DELAY);
     }
     Ok(())
@@ -165,7 +181,7 @@ pub(crate) fn bury_state(context: &mut Context<'_>, key: &InstanceKey, state: Op
     }
 }
 
-fn purges_blobs(context: &Context<'_>, key: &InstanceKey) -> bool {
+pub(crate) fn purges_blobs(context: &Context<'_>, key: &InstanceKey) -> bool {
     context.tables.partition().purges_blobs.contains(&key.hub)
 }
 

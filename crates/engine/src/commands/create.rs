@@ -156,6 +156,7 @@ pub(crate) fn insert(
         children: Map::default(),
         locks: BTreeMap::new(),
         history: History::default(),
+        rewinds: None,
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),

@@ -9,6 +9,7 @@ pub(crate) mod ending;
 pub(crate) mod entity;
 pub(crate) mod locks;
 pub(crate) mod purge;
+pub(crate) mod removed;
 pub(crate) mod rewind;
 pub(crate) mod suspension;
 pub(crate) mod terminate;

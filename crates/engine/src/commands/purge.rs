@@ -1,7 +1,7 @@
 //! Deletes ended instances, entities, and everything in a task hub that was deleted.
 
 use super::context::Context;
-use super::{blobs, ending, entity, locks};
+use super::{blobs, ending, entity, locks, removed};
 use crate::command::PurgeTarget;
 use crate::effects::{Effect, Reply};
 use crate::history::event;
@@ -81,11 +81,13 @@ fn delete(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault
     };
     let (execution, sealed) = (existing.execution.clone(), existing.history.sealed);
     let has_list_rows = lists::has_rows(existing);
+    let rewinds = existing.rewinds.clone();
     blobs::bury_all(context, key)?;
     if has_list_rows {
         lists::remove_all(context.tables, key)?;
     }
     context.tables.remove_history(key, &execution, sealed);
+    removed::delete(context, key, rewinds.as_deref());
     context.tables.remove_instance(key);
     context
         .effects

@@ -127,6 +127,7 @@ fn rewind(
 
     let instance = context.tables.instance_mut(key)?.expect("just read");
     let (old_execution, sealed) = (instance.execution.clone(), instance.history.sealed);
+    let old_status = instance.status;
     instance.execution = execution.clone();
     instance.parent = parent;
     instance.status = Status::Running;
@@ -161,6 +162,7 @@ fn rewind(
     });
     let rewound = context.name_caller(event::execution_rewound(at, reason.as_deref()));
     write_history(context, key, &execution, kept.chain([rewound]))?;
+    super::removed::record(context, key, (&old_execution, old_status), &events)?;
 
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     instance.inbox.head.extend(late);

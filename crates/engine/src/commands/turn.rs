@@ -6,7 +6,7 @@ use longhaul_types::{ExecutionId, Feature, limits};
 
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
-use super::{blobs, locks, terminate, timers};
+use super::{blobs, locks, removed, terminate, timers};
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
 use crate::early::Digest;
 use crate::effects::{Effect, Reply};
@@ -477,6 +477,7 @@ fn renew(
     let old_execution = instance.execution.clone();
     locks::release_all(context, key, &old_execution)?;
     blobs::bury_history(context, key)?;
+    removed::make_way(context, key, &execution)?;
     let is_result = |message: &InboxMessage| message.execution.is_some();
     queue::remove_where(context.tables, key, is_result, |counts| counts.results)?;
     map::clear::<Timer>(context.tables, key)?;

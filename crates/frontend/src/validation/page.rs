@@ -37,6 +37,12 @@ whose own result is invalid [fail](../develop/entities.md#failures), and they ar
 
 Completing or abandoning a work item with an unknown or stale token returns `OK` and has no effect. The `Complete…` calls in
 `BackendService` return `NOT_FOUND` instead.
+
+## Events removed by rewinds
+
+An instance keeps the [events that its last 20 rewinds removed](../develop/rewinding.md#viewing-removed-steps), up to a total of
+16 MiB. Beyond either limit, Longhaul drops the oldest rewinds. If a single rewind removes more than 16 MiB, its latest events are
+kept. These limits never reject a rewind, and removed events don't count toward the history limits.
 ";
 
 /// Returns the whole page.

@@ -54,19 +54,29 @@ pub(super) async fn page(
 ) -> Answer<History> {
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    let path = path(&hub.name, key.id.as_str());
+    page_of(&dashboard, history, &path, &parameters)
+}
+
+/// Returns one page of the events that the API serves under `path`.
+pub(super) fn page_of(
+    dashboard: &Dashboard,
+    history: CommittedHistory,
+    path: &str,
+    parameters: &Parameters,
+) -> Answer<History> {
     let execution_id = history.execution.as_str().to_owned();
     let restarted = parameters
         .execution_id
         .as_ref()
         .is_some_and(|known| *known != execution_id);
     let events: Vec<Bytes> = history::encoded(history.runs).collect();
-    let window = window(&parameters, restarted, events.len())?;
-    let path = path(&hub.name, key.id.as_str());
+    let window = window(parameters, restarted, events.len())?;
     let context = Context {
         cut: parameters
             .cut
             .map_or(Cut::SHORT, |cut| Cut(cut.min(Cut::LONG.0))),
-        path: &path,
+        path,
     };
     let rendered = |index: usize| history::render(index as u64, &events[index], context);
     let items = match window.descending {
@@ -162,6 +172,15 @@ pub(super) async fn payload(
 ) -> Result<Response, Refusal> {
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    payload_of(history, &key, index)
+}
+
+/// Returns the download of an event's payload.
+pub(super) fn payload_of(
+    history: CommittedHistory,
+    key: &InstanceKey,
+    index: usize,
+) -> Result<Response, Refusal> {
     let event = history::events(history.runs).nth(index);
     let payload = event.and_then(history::payload_of);
     let payload = payload
@@ -180,6 +199,16 @@ pub(super) async fn export(
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let (_permit, history) = read(&dashboard, &hub, &key).await?;
     let path = path(&hub.name, key.id.as_str());
+    Ok(export_of(history, &key, path, "history"))
+}
+
+/// Returns the download of all events that the API serves under `path`. The name of the file starts with `prefix`.
+pub(super) fn export_of(
+    history: CommittedHistory,
+    key: &InstanceKey,
+    path: String,
+    prefix: &str,
+) -> Response {
     let instance = key.id.as_str().to_owned();
     let events = history::encoded(history.runs)
         .enumerate()
@@ -199,10 +228,10 @@ pub(super) async fn export(
         });
     let body = Body::from_stream(futures::stream::iter(events));
     let name = format!(
-        "history-{}.jsonl",
+        "{prefix}-{}.jsonl",
         excerpt::beginning(&encoded(key.id.as_str()), 80)
     );
-    Ok(download(body, &name.replace('…', "")))
+    download(body, &name.replace('…', ""))
 }
 
 #[cfg(test)]

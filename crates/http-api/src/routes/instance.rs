@@ -97,6 +97,7 @@ pub(super) async fn get(
     let mut actions = allowed_actions::of(status);
     caller.restrict(&mut actions, &hub.name);
     let late = inspection.as_ref().map(|it| it.late_events);
+    let recorded_rewinds = inspection.as_ref().and_then(|it| Some(it.rewinds.as_ref()?.count));
     let history_events = inspection.map(|it| it.record.history_events);
     let summary = summary(&dashboard, &view, history_events)
         .await
@@ -114,6 +115,7 @@ pub(super) async fn get(
         expires_at,
         partition: client.id().0,
         history_events,
+        recorded_rewinds,
         late_events: late.and_then(|it| render::late_events(it.kept, it.dropped)),
         actions,
         cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),

@@ -18,6 +18,7 @@ mod instance;
 mod live;
 mod orchestrations;
 mod overview;
+mod past_rewinds;
 mod queues;
 mod runs;
 mod schedules;
@@ -113,6 +114,10 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(history::page))
         .routes(routes!(history::payload))
         .routes(routes!(history::export))
+        .routes(routes!(past_rewinds::list))
+        .routes(routes!(past_rewinds::page))
+        .routes(routes!(past_rewinds::payload))
+        .routes(routes!(past_rewinds::export))
         .routes(routes!(actions::raise_event).layer(large))
         .routes(routes!(actions::suspend))
         .routes(routes!(actions::resume))

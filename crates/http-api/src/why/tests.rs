@@ -58,6 +58,8 @@ fn running() -> Inspection {
             history_events: 3,
             execution: None,
         },
+        rewinds: None,
+        parent_trace: None,
         work: None,
         awaited: Vec::new(),
         more: 0,

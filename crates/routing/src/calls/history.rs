@@ -25,10 +25,37 @@ impl PartitionClient {
         {
             return Ok(history?);
         }
+        self.read_pages(key, None).await
+    }
+
+    /// Returns the events that a rewind has removed, with the execution that it replaced; `None` if they are not kept.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn removed_events(
+        &self,
+        key: &InstanceKey,
+        rewind: u32,
+    ) -> Result<Option<CommittedHistory>, ReadError> {
+        let Some(history) = self.read_pages(key, Some(rewind)).await? else {
+            return Ok(None);
+        };
+        // A leader of an earlier release ignores the number, and returns the current history.
+        let rewinds = self.inspect(key).await?.and_then(|it| it.rewinds);
+        let record = rewinds.as_ref().and_then(|it| it.get(rewind));
+        let is_recorded = record.is_some_and(|it| it.execution == history.execution);
+        Ok(is_recorded.then_some(history))
+    }
+
+    async fn read_pages(
+        &self,
+        key: &InstanceKey,
+        rewind: Option<u32>,
+    ) -> Result<Option<CommittedHistory>, ReadError> {
         let mut read = Read::default();
         loop {
             let (key, known) = (key.clone(), read.known());
-            let Some(page) = self.call(History { key, known }).await? else {
+            let Some(page) = self.call(History { key, rewind, known }).await? else {
                 return Ok(None);
             };
             if !read.add(page) {
@@ -50,6 +77,8 @@ impl PartitionClient {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct History {
     pub(crate) key: InstanceKey,
+    /// Selects the events that the rewind with this number has removed, instead of the current history.
+    pub(crate) rewind: Option<u32>,
     pub(crate) known: Option<KnownHistory>,
 }
 
@@ -75,7 +104,10 @@ impl Call for History {
     type Message = request::History;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let history = leader.partition.history(&self.key).await?;
+        let history = match self.rewind {
+            None => leader.partition.history(&self.key).await?,
+            Some(rewind) => leader.partition.removed_events(&self.key, rewind).await?,
+        };
         Ok(history.map(|it| page(it, self.known, leader.page_bytes)))
     }
 
@@ -85,7 +117,7 @@ impl Call for History {
             bytes: known.bytes,
         });
         let key = Some(key_to_wire(&self.key));
-        Request::History(request::History { key, known })
+        Request::History(request::History { key, known, rewind: self.rewind })
     }
 
     fn decode(message: Self::Message) -> Result<Self, Malformed> {
@@ -99,6 +131,7 @@ impl Call for History {
         );
         Ok(Self {
             key: key(message.key)?,
+            rewind: message.rewind,
             known: known.transpose()?,
         })
     }

@@ -8,6 +8,7 @@ use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{
     failures_from_wire, failures_to_wire, late_events_from_wire, late_events_to_wire,
+    rewinds_from_wire, rewinds_to_wire,
 };
 use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
@@ -34,6 +35,8 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         encoded_suspension: record.suspension,
         locked_by: record.locked_by.as_ref().map(id_to_wire),
         history_events: record.history_events,
+        rewinds: inspection.rewinds.as_deref().map(rewinds_to_wire),
+        encoded_parent_trace: inspection.parent_trace,
         state_bytes: record.state_bytes,
         failures: failures_to_wire(&record.failures),
         work: inspection.work.map(standing_to_wire),
@@ -76,6 +79,8 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
     Ok(Inspection {
         at: timestamp(inspection.at)?,
         record,
+        rewinds: inspection.rewinds.map(rewinds_from_wire).transpose()?,
+        parent_trace: inspection.encoded_parent_trace,
         work: inspection.work.map(standing).transpose()?,
         awaited: awaited.collect::<Result<_, _>>()?,
         more: inspection.more,

@@ -279,7 +279,8 @@ fn reads_of_one_instance_are_decoded_as_encoded() {
     check(any_key().prop_map(Inspect), option::of(any_inspection()));
     let known = (any_execution(), any::<u64>())
         .prop_map(|(execution, bytes)| KnownHistory { execution, bytes });
-    let history = (any_key(), option::of(known)).prop_map(|(key, known)| History { key, known });
+    let history = (any_key(), any::<Option<u32>>(), option::of(known))
+        .prop_map(|(key, rewind, known)| History { key, rewind, known });
     check(history, option::of(any_page()));
     check(any_key().prop_map(HistorySent), Just(()));
 }

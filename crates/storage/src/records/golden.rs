@@ -67,6 +67,7 @@ fn records_keep_their_bytes() {
         ("instance", samples::instance()),
         ("instance-plain", samples::plain_instance()),
         ("instance-rewound", samples::rewound_instance()),
+        ("instance-rewinds", samples::instance_with_rewinds()),
         ("instance-late-events", samples::instance_with_late_events()),
         ("instance-computed", samples::computed_instance()),
     ] {

@@ -8,6 +8,7 @@ use longhaul_engine::instance::{Activity, Child, Hold, Instance, LateEvents, Sec
 use longhaul_engine::lists::Map;
 use longhaul_proto::storage::v1 as wire;
 
+use super::rewinds::{rewinds_from_wire, rewinds_to_wire};
 use super::values::{
     dialect, dialect_to_wire, execution, execution_to_wire, inbox, inbox_message_to_wire,
     instance_id, instance_id_to_wire, keyed, optional_text, optional_text_to_wire,
@@ -72,6 +73,7 @@ fn to_wire(instance: &Instance) -> wire::Instance {
         timers: instance.timers.inline.iter().map(timer_to_wire).collect(),
         children: instance.children.inline.iter().map(child_to_wire).collect(),
         history: Some(history_to_wire(&instance.history)),
+        rewinds: instance.rewinds.as_deref().map(rewinds_to_wire),
         locks: instance.locks.iter().map(held_to_wire).collect(),
         rewound: instance.rewound,
         kicked: instance.replay_pending,
@@ -143,6 +145,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         },
         locks: keyed(instance.locks.into_iter().map(held), "locks")?,
         history: history(required(instance.history, "history")?),
+        rewinds: instance.rewinds.map(rewinds_from_wire).transpose()?,
         rewound: instance.rewound,
         replay_pending: instance.kicked,
         late_events: late_events_from_wire(instance.late_events),

@@ -179,6 +179,7 @@ pub(crate) fn instance() -> Instance {
             tail: vec![event("one run"), event("another run")],
         },
         locks: BTreeMap::new(),
+        rewinds: None,
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),
@@ -231,6 +232,24 @@ pub(crate) fn computed_instance() -> Instance {
     }
 }
 
+/// Returns an instance whose first rewind was dropped, and whose second one is kept.
+pub(crate) fn instance_with_rewinds() -> Instance {
+    let kept = vec![longhaul_engine::removed::RewindRecord {
+        number: 2,
+        at: NOON,
+        execution: execution(2),
+        status: Status::Failed,
+        runs: 3,
+        events: 40,
+        bytes: 70_000,
+        dropped_events: 5,
+    }];
+    Instance {
+        rewinds: Some(longhaul_engine::removed::Rewinds { count: 2, kept }.into()),
+        ..plain_instance()
+    }
+}
+
 /// Returns a failed instance that has kept and dropped events.
 pub(crate) fn instance_with_late_events() -> Instance {
     Instance {
@@ -274,6 +293,7 @@ pub(crate) fn plain_instance() -> Instance {
         children: Default::default(),
         locks: Default::default(),
         history: History::default(),
+        rewinds: None,
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),

@@ -14,6 +14,7 @@ use longhaul_engine::entity::{
     Caller, CriticalSection, Entity, FailureCount, Failures, LockRequest, Operation, Queued,
     RecentRequest, Scheduled,
 };
+use longhaul_engine::removed::{RewindRecord, Rewinds};
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
     Activity, Child, Dialect, Hold, InboxKind, InboxMessage, Instance, ParentLink, SectionLocks,
@@ -213,6 +214,23 @@ fn any_level() -> impl Strategy<Value = FeatureLevel> {
     ])
 }
 
+fn any_rewinds() -> impl Strategy<Value = Arc<Rewinds>> {
+    let numbers = any::<(u32, u32, u64, u64, u64)>();
+    let record = (any_timestamp(), any_execution(), any_status(), numbers).prop_map(
+        |(at, execution, status, (number, runs, events, bytes, dropped_events))| RewindRecord {
+            number,
+            at,
+            execution,
+            status,
+            runs,
+            events,
+            bytes,
+            dropped_events,
+        },
+    );
+    (any::<u32>(), vec(record, 0..3)).prop_map(|(count, kept)| Arc::new(Rewinds { count, kept }))
+}
+
 fn any_history() -> impl Strategy<Value = History> {
     (
         any::<u32>(),
@@ -245,14 +263,15 @@ prop_compose! {
         timers in map_of(any_timer()),
         children in map_of(any_child()),
         locks in btree_map(any_text(), any_locks(), 0..3),
-        (history, rewound, replay_pending) in (any_history(), any::<bool>(), any::<bool>()),
+        (history, rewinds, rewound, replay_pending) in
+            (any_history(), option::of(any_rewinds()), any::<bool>(), any::<bool>()),
         (answered, dialect, (kept, bytes, dropped)) in (any::<u64>(), any_dialect(), any::<(u64, u64, u64)>()),
     ) -> Instance {
         Instance {
             name, version, execution, status, turns, last_seq, created_at, updated_at,
             completed_at, scheduled_start, turn_started_at, input, output, failure, custom_status,
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
-            inbox, activities, timers, children, locks, history, rewound, replay_pending,
+            inbox, activities, timers, children, locks, history, rewinds, rewound, replay_pending,
             answered, dialect,
             late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }

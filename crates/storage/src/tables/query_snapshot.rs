@@ -244,6 +244,7 @@ impl QuerySnapshot {
                 if reads_payloads {
                     let history = record.as_instance().map(|it| &it.history);
                     bytes += history.filter(|it| it.sealed > 0).map_or(0, |it| it.bytes);
+                    bytes += record.removed_bytes();
                 }
             }
             count += 1;

@@ -4,6 +4,7 @@ mod attention;
 pub(super) mod change;
 mod explain;
 mod read;
+mod removed;
 pub(super) mod tables;
 mod versions;
 
@@ -193,6 +194,10 @@ pub struct HistoryArgs {
     /// Keep printing new events until the instance finishes
     #[arg(short, long)]
     follow: bool,
+
+    /// Show the events that rewinds have removed, and how the instance had ended before each rewind
+    #[arg(long, conflicts_with = "follow")]
+    removed: bool,
 }
 
 /// Arguments of `longhaul instance start`.

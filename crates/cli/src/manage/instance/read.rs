@@ -2,11 +2,11 @@
 
 use std::cell::Cell;
 
-use longhaul_http_types::{History, Orchestration, Orchestrations, Why};
+use longhaul_http_types::{History, HistoryEventType, Orchestration, Orchestrations, Why};
 
 use super::super::selection::Warnings;
 use super::super::wait::ended;
-use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, shown, tables};
+use super::{Api, HistoryArgs, Identified, ListArgs, WaitArgs, Watched, removed, shown, tables};
 use crate::clock::Clock;
 use crate::exit_code::{Failure, Outcome};
 use crate::output::Output;
@@ -15,7 +15,7 @@ use crate::text::lines;
 
 /// The most instances that the API returns per page.
 const PAGE_MAX: usize = 500;
-const EVENTS_MAX: &str = "2000";
+pub(super) const EVENTS_MAX: &str = "2000";
 
 pub(super) async fn list(
     mut args: ListArgs,
@@ -90,16 +90,19 @@ pub(super) async fn get(watched: Watched, session: &mut Session<'_>) -> Result<O
     let Watched { named, watch } = watched;
     let api = Api::open_hub(&named.target)?;
     let path = api.in_hub(&["orchestrations", &named.id]);
+    let is_table = matches!(named.target.target.output, Output::Table | Output::Wide);
     let look = async |clock| {
         let instance: Orchestration = api.get(&path, &[]).await?;
         let why: Option<Why> = match instance.row.status.is_terminal() {
             true => None,
             false => Some(api.get(&format!("{path}/why"), &[]).await?),
         };
-        Ok(shown(
-            &instance,
-            tables::one(&instance, why.as_ref(), &clock),
-        ))
+        let mut table = tables::one(&instance, why.as_ref(), &clock);
+        if instance.recorded_rewinds.is_some() && is_table {
+            let rewinds = api.get(&format!("{path}/rewinds"), &[]).await?;
+            table.push(removed::overview(&rewinds, &clock));
+        }
+        Ok(shown(&instance, table))
     };
     session
         .show(named.target.target.output, watch, look)
@@ -113,7 +116,10 @@ pub(super) async fn history(
     args: HistoryArgs,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let HistoryArgs { named, follow } = args;
+    if args.removed {
+        return removed::history(args.named, session).await;
+    }
+    let HistoryArgs { named, follow, .. } = args;
     let api = Api::open_hub(&named.target)?;
     let output = named.target.target.output;
     let instance = api.in_hub(&["orchestrations", &named.id]);
@@ -125,6 +131,7 @@ pub(super) async fn history(
         ));
     }
     let (mut all, mut execution, mut after) = (Vec::new(), String::new(), None);
+    let mut was_rewound = false;
     loop {
         let last = after.map(|index: u64| index.to_string());
         let parameters = [
@@ -144,6 +151,7 @@ pub(super) async fn history(
         execution = page.execution_id;
         after = page.items.last().map(|event| event.index).or(after);
         let is_last = page.items.is_empty() || page.next.is_none();
+        was_rewound |= (page.items.iter()).any(|it| it.kind == HistoryEventType::ExecutionRewound);
         if in_one {
             all.extend(page.items);
         } else {
@@ -160,6 +168,9 @@ pub(super) async fn history(
     }
     if in_one {
         session.say(output, shown(&all, String::new()))?;
+    }
+    if was_rewound && session.may_abridge(output) {
+        session.tell("to see the events that rewinds have removed, use --removed");
     }
     Ok(Outcome::Done)
 }

@@ -24,6 +24,8 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
     let mut rows = 0;
     for (key, instance) in &after.instances {
         rows += instance.history.sealed as usize;
+        let rewinds = instance.rewinds.iter().flat_map(|it| &it.kept);
+        rows += rewinds.map(|it| it.runs as usize).sum::<usize>();
         let old = before.instances.get(key);
         if old == Some(instance) {
             continue;
@@ -44,7 +46,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
     assert_eq!(
         rows,
         after.history.len(),
-        "every history row belongs to a current execution"
+        "every history row belongs to a current execution or a recorded rewind"
     );
 }
 

@@ -267,6 +267,20 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
     parts.prop_map(
         |(at, record, work, awaited, (more, is_sealed), late, blocked)| Inspection {
             at,
+            rewinds: record.execution.clone().map(|execution| {
+                let kept = vec![longhaul_engine::removed::RewindRecord {
+                    number: 2,
+                    at,
+                    execution,
+                    status: longhaul_engine::Status::Failed,
+                    runs: 3,
+                    events: 4,
+                    bytes: more,
+                    dropped_events: 5,
+                }];
+                longhaul_engine::removed::Rewinds { count: 6, kept }.into()
+            }),
+            parent_trace: record.suspension.clone(),
             record,
             work,
             awaited,

@@ -1,0 +1,158 @@
+//! Routes for the events that rewinds have removed from the history of an instance.
+
+use axum::extract::{Path, State};
+use axum::response::Response;
+use longhaul_engine::InstanceKey;
+use longhaul_engine::removed::RewindRecord;
+use longhaul_http_types::{History, HistoryEventType, PastRewind, PastRewinds, RemovedStep};
+use longhaul_partition::CommittedHistory;
+use longhaul_types::limits;
+use tokio::sync::SemaphorePermit;
+
+use super::history::{Parameters, export_of, page_of, payload_of};
+use super::instance::{self, key};
+use super::{Answer, answer};
+use crate::history::{self, Context};
+use crate::json::Query;
+use crate::refusal::Refusal;
+use crate::render::{self, Cut};
+use crate::state::{Dashboard, Hub};
+
+/// Maximum number of names in [`PastRewind::steps`].
+const NAMES_MAX: usize = 50;
+
+/// Lists the rewinds of an instance, each with the steps that it removed and the earlier status, output or failure.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds", tag = "orchestrations",
+    operation_id = "list_past_rewinds",
+    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = PastRewinds)))]
+pub(super) async fn list(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+) -> Answer<PastRewinds> {
+    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let _permit = dashboard.budget().take().await?;
+    let client = dashboard.router().client(&key);
+    let inspection = client.inspect(&key).await?;
+    let inspection = inspection.ok_or_else(|| dashboard.no_instance(&hub, &key.id))?;
+    let rewinds = inspection.rewinds.unwrap_or_default();
+    let (mut items, mut dropped) = (Vec::new(), rewinds.count);
+    for record in &rewinds.kept {
+        if let Some(events) = client.removed_events(&key, record.number).await? {
+            items.push(summary(record, events, &path(&hub, &key, record.number)));
+            dropped = dropped.saturating_sub(1);
+        }
+    }
+    answer(PastRewinds { items, dropped })
+}
+
+/// Returns one page of the events that a rewind removed. Their indexes count only these events.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history", tag = "orchestrations",
+    operation_id = "removed_events",
+    params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), Parameters),
+    responses((status = 200, body = History)))]
+pub(super) async fn page(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id, number)): Path<(String, String, u32)>,
+    Query(parameters): Query<Parameters>,
+) -> Answer<History> {
+    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
+    page_of(&dashboard, events, &path(&hub, &key, number), &parameters)
+}
+
+/// Downloads the full payload of an event that a rewind removed.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/{index}/payload", tag = "orchestrations",
+    operation_id = "removed_payload",
+    params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), ("index" = usize, Path)),
+    responses((status = 200, body = String, content_type = "text/plain")))]
+pub(super) async fn payload(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id, number, index)): Path<(String, String, u32, usize)>,
+) -> Result<Response, Refusal> {
+    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
+    payload_of(events, &key, index)
+}
+
+/// Downloads the events that a rewind removed, with one line of JSON per event.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/export", tag = "orchestrations",
+    operation_id = "export_removed_events",
+    params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path)),
+    responses((status = 200, body = String, content_type = "text/plain")))]
+pub(super) async fn export(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id, number)): Path<(String, String, u32)>,
+) -> Result<Response, Refusal> {
+    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
+    let path = path(&hub, &key, number);
+    Ok(export_of(events, &key, path, &format!("rewind-{number}")))
+}
+
+/// Reads the events that a rewind removed. The caller must hold the permit while it processes them.
+async fn read<'a>(
+    dashboard: &'a Dashboard,
+    hub: &Hub,
+    key: &InstanceKey,
+    number: u32,
+) -> Result<(SemaphorePermit<'a>, CommittedHistory), Refusal> {
+    let permit = dashboard.budget().take().await?;
+    let client = dashboard.router().client(key);
+    if let Some(events) = client.removed_events(key, number).await? {
+        return Ok((permit, events));
+    }
+    instance::view(dashboard, hub, key).await?;
+    let message = format!("rewind {number} of {} is not on record", key.id);
+    Err(Refusal::not_found(message).hint(format!(
+        "rewinds are numbered from 1, and an instance keeps its last {}, up to {} MiB",
+        limits::RECORDED_REWINDS_MAX,
+        limits::REMOVED_BYTES_MAX >> 20
+    )))
+}
+
+fn path(hub: &Hub, key: &InstanceKey, number: u32) -> String {
+    let instance = instance::path(&hub.name, key.id.as_str());
+    format!("{instance}/rewinds/{number}/history")
+}
+
+fn summary(record: &RewindRecord, removed: CommittedHistory, path: &str) -> PastRewind {
+    let mut rewind = PastRewind {
+        number: record.number,
+        at: render::time(record.at),
+        execution_id: record.execution.as_str().to_owned(),
+        status: render::status(record.status),
+        output: None,
+        failure: None,
+        steps: Vec::new(),
+        other_calls: 0,
+        events: record.events,
+        dropped_events: record.dropped_events,
+    };
+    let context = Context {
+        cut: Cut::SHORT,
+        path,
+    };
+    let events = (0..).zip(history::encoded(removed.runs));
+    for event in events.filter_map(|(index, event)| history::render(index, &event, context)) {
+        let name = match event.kind {
+            HistoryEventType::ExecutionCompleted => {
+                (rewind.output, rewind.failure) = (event.result, event.failure);
+                continue;
+            }
+            HistoryEventType::TaskScheduled | HistoryEventType::SubOrchestrationCreated => {
+                event.name
+            }
+            HistoryEventType::EntityCalled | HistoryEventType::EntitySignaled => event.operation,
+            _ => None,
+        };
+        let Some(name) = name else { continue };
+        match rewind.steps.iter().position(|it| it.name == name) {
+            Some(index) => rewind.steps[index].calls += 1,
+            None if rewind.steps.len() < NAMES_MAX => {
+                rewind.steps.push(RemovedStep { name, calls: 1 });
+            }
+            None => rewind.other_calls += 1,
+        }
+    }
+    rewind
+}
