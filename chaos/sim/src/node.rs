@@ -220,6 +220,7 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
                 clock: clock.clone(),
                 limits: limits.clone(),
                 payload_limits: payload_limits.clone(),
+                start_trace_percent: 0,
                 interceptor: Some(recorder.clone()),
             };
             WorkerProtocol {

@@ -441,6 +441,10 @@ settings! {
         /// Sampling percentage for calls and work items that have no trace context. Those with a trace context follow
         /// the SDK's sampling decision.
         trace_percent: u32 = 100, at_most(100);
+        /// Starts a trace for each instance that has no trace context, such as a run of a schedule, and samples this
+        /// percentage of them. Your workers follow that decision. With 0, such instances get no trace context. This needs
+        /// no collector.
+        start_trace_percent: u32 = 0, at_most(100);
         /// Maximum number of orchestration names, across all task hubs, that are tracked separately in metrics and the
         /// dashboard overview. Additional names are grouped as `_other`. Each name adds up to 26 series per node.
         orchestration_names_max: u32 = 200, at_most(2_000);

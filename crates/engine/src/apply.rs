@@ -109,7 +109,11 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             reason,
             rewind::Extent::FromStep(&step),
         )?,
-        Command::Restart { key, execution } => create::restart(context, key, execution)?,
+        Command::Restart {
+            key,
+            execution,
+            parent_trace,
+        } => create::restart(context, key, execution, parent_trace)?,
         Command::ForceTerminate { key, reason } => {
             terminate::force(context, &key, reason.as_ref())?
         }

@@ -110,6 +110,8 @@ pub enum Command {
         key: InstanceKey,
         /// Id of the new execution.
         execution: ExecutionId,
+        /// Encoded `TraceContext` of the new execution.
+        parent_trace: Option<Bytes>,
     },
     /// A client ends an instance immediately, without a turn of its orchestrator.
     ForceTerminate {

@@ -86,7 +86,7 @@ pub struct Instance {
     pub tags: Option<Arc<Tags>>,
     /// The parent, if one waits for the result.
     pub parent: Option<Arc<ParentLink>>,
-    /// Encoded `TraceContext` of the client or parent that created the instance.
+    /// Encoded `TraceContext` of the client or parent that created the instance, or of the trace that continue-as-new started.
     pub parent_trace: Option<Bytes>,
     /// Encoded `OrchestrationTraceContext` last returned by a worker in this generation.
     pub trace: Option<Bytes>,

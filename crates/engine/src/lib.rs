@@ -40,6 +40,7 @@ pub mod seal;
 pub mod search;
 pub mod split;
 pub mod tables;
+pub mod trace;
 pub mod turn;
 pub mod upload;
 pub mod view;

@@ -29,6 +29,8 @@ pub struct Config {
     pub work_items_per_stream: u32,
     /// Maximum size of a work item, in bytes, for workers whose gRPC library limits the messages it receives.
     pub work_item_bytes_max: u32,
+    /// Sampling percentage of the traces that are started for instances without a trace context; 0 starts none.
+    pub start_trace_percent: u32,
 }
 
 /// Longest [`Config::health_ping_interval`].
@@ -45,6 +47,7 @@ impl Default for Config {
             pacing: true,
             work_items_per_stream: limits::WORK_ITEMS_PER_STREAM_DEFAULT,
             work_item_bytes_max: limits::RECEIVED_BYTES_DEFAULT,
+            start_trace_percent: 0,
         }
     }
 }
@@ -64,6 +67,7 @@ impl Config {
             closed_stream_grace: _,
             pacing: _,
             work_item_bytes_max: _,
+            start_trace_percent: _,
         } = self;
         if let Some(key) = limits.zero() {
             return Err(ConfigError::Zero(key));

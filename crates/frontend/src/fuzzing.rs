@@ -200,7 +200,11 @@ fn command(rpc: Rpc, message: &[u8], around: &mut Surroundings) -> Result<Asked,
             let request: RestartInstanceRequest = decode(message)?;
             let key = orchestration(&request.instance_id)?;
             let execution = around.fresh();
-            vec![Command::Restart { key, execution }]
+            vec![Command::Restart {
+                key,
+                execution,
+                parent_trace: None,
+            }]
         }
         Rpc::RewindInstance => {
             let request: RewindInstanceRequest = decode(message)?;

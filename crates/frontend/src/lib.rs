@@ -26,6 +26,7 @@ mod limits;
 mod memory;
 mod metadata;
 mod meters;
+mod new_traces;
 mod paging;
 mod rpc;
 mod spans;

@@ -7,10 +7,10 @@
 
 use bytes::Bytes;
 use longhaul_dispatch::Claimed;
-use longhaul_engine::InstanceKey;
-use longhaul_engine::dispatch::Turn;
+use longhaul_engine::{InstanceKey, trace};
 use longhaul_proto::sidecar::history_event::EventType;
-use longhaul_proto::sidecar::{HistoryEvent, OrchestrationTraceContext, TraceContext};
+use longhaul_proto::sidecar::{HistoryEvent, TraceContext};
+use longhaul_types::TraceParent;
 use longhaul_types::span_targets::{CALLER, DELIVERED};
 use prost::Message;
 use prost_types::Timestamp;
@@ -35,7 +35,7 @@ pub(crate) fn delivered(claimed: &Claimed) {
             key: &turn.context.key,
             task_id: None,
             queued: turn.new.first().and_then(time_of),
-            traceparent: context_of_turn(turn),
+            traceparent: trace::of_turn(turn),
         }),
         Claimed::Batch { batch, .. } => {
             let key = &batch.context.key;
@@ -55,7 +55,7 @@ pub(crate) fn delivered(claimed: &Claimed) {
             key,
             task_id: Some(activity.task_id),
             queued: Some(activity.scheduled_at.as_nanos()),
-            traceparent: scheduled_context(&activity.event),
+            traceparent: trace::of_activity(&activity.event),
         }),
         // The node that encoded it has reported it.
         Claimed::Encoded(_) => {}
@@ -68,13 +68,13 @@ struct Delivery<'a> {
     key: &'a InstanceKey,
     task_id: Option<i32>,
     queued: Option<i128>,
-    traceparent: Option<String>,
+    traceparent: Option<TraceParent>,
 }
 
 fn tell(delivery: &Delivery<'_>) {
     tracing::trace!(
         target: DELIVERED,
-        traceparent = delivery.traceparent,
+        traceparent = delivery.traceparent.map(|it| it.to_string()),
         queued_nanos = delivery.queued.and_then(|nanos| i64::try_from(nanos).ok()),
         "durabletask.type" = delivery.kind,
         durabletask.task.name = delivery.name,
@@ -82,33 +82,6 @@ fn tell(delivery: &Delivery<'_>) {
         durabletask.task.task_id = delivery.task_id,
         longhaul.task_hub_id = delivery.key.hub.0,
     );
-}
-
-fn scheduled_context(event: &Bytes) -> Option<String> {
-    match HistoryEvent::decode(event.clone()).ok()?.event_type? {
-        EventType::TaskScheduled(scheduled) => Some(scheduled.parent_trace_context?.trace_parent),
-        _ => None,
-    }
-}
-
-/// Returns the `traceparent` of a turn: the span that the SDK keeps for the orchestration, in the trace of its start.
-/// If the SDK has no span yet, returns the span of the start.
-fn context_of_turn(turn: &Turn) -> Option<String> {
-    let parent = TraceContext::decode(turn.parent_trace.clone()?).ok()?;
-    let parent = parent.trace_parent;
-    let own = turn.trace.clone();
-    let own = own.and_then(|trace| OrchestrationTraceContext::decode(trace).ok());
-    match own.and_then(|own| own.span_id) {
-        Some(span) if span.len() == 16 => with_span(&parent, &span),
-        _ => Some(parent),
-    }
-}
-
-/// Returns `parent`, which has the form `version-trace-span-flags`, with another span.
-fn with_span(parent: &str, span: &str) -> Option<String> {
-    let (before, flags) = parent.rsplit_once('-')?;
-    let (trace, _) = before.rsplit_once('-')?;
-    Some(format!("{trace}-{span}-{flags}"))
 }
 
 /// Returns the time at which the event made work available: its arrival, or its scheduled start if that is later.
@@ -126,8 +99,10 @@ fn time_of(event: &Bytes) -> Option<i128> {
 #[cfg(test)]
 mod tests {
     use longhaul_engine::Dialect;
-    use longhaul_engine::dispatch::{Past, TurnContext};
-    use longhaul_proto::sidecar::{ExecutionStartedEvent, TaskScheduledEvent};
+    use longhaul_engine::dispatch::{Past, Turn, TurnContext};
+    use longhaul_proto::sidecar::{
+        ExecutionStartedEvent, OrchestrationTraceContext, TaskScheduledEvent,
+    };
     use longhaul_types::{ExecutionId, HubId, InstanceId};
 
     use super::*;
@@ -208,7 +183,7 @@ mod tests {
         ] {
             let turn = turn(start, span);
             assert_eq!(
-                context_of_turn(&turn).as_deref(),
+                trace::of_turn(&turn).map(|it| it.to_string()).as_deref(),
                 expected,
                 "{start:?} {span:?}"
             );
@@ -217,7 +192,7 @@ mod tests {
             parent_trace: Some(Bytes::from_static(b"x")),
             ..turn(None, None)
         };
-        assert_eq!(context_of_turn(&damaged), None);
+        assert_eq!(trace::of_turn(&damaged), None);
     }
 
     #[test]
@@ -228,11 +203,11 @@ mod tests {
                 ..TaskScheduledEvent::default()
             }))
         };
-        let with = scheduled_context(&scheduled(Some(context(START))));
-        assert_eq!(with.as_deref(), Some(START));
-        assert_eq!(scheduled_context(&scheduled(None)), None);
-        assert_eq!(scheduled_context(&started(Some(START), None)), None);
-        assert_eq!(scheduled_context(&Bytes::from_static(b"x")), None);
+        let with = trace::of_activity(&scheduled(Some(context(START))));
+        assert_eq!(with.map(|it| it.to_string()).as_deref(), Some(START));
+        assert_eq!(trace::of_activity(&scheduled(None)), None);
+        assert_eq!(trace::of_activity(&started(Some(START), None)), None);
+        assert_eq!(trace::of_activity(&Bytes::from_static(b"x")), None);
     }
 
     #[test]

@@ -54,6 +54,7 @@ pub(crate) fn service(
         work_items_per_stream: config.limits.work_items_per_stream,
         closed_stream_grace: config.work_items.closed_stream_grace,
         pacing: config.work_items.pacing,
+        start_trace_percent: config.telemetry.start_trace_percent,
         work_item_bytes_max: config.work_items.message_max.as_u32(),
         ..longhaul_frontend::Config::default()
     };

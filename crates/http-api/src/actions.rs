@@ -3,17 +3,19 @@
 
 use std::time::Duration;
 
-use longhaul_engine::InstanceKey;
+use longhaul_engine::{InstanceKey, trace};
 use longhaul_http_types::ErrorCode;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, OrchestrationIdReusePolicy, PurgeInstancesRequest, RaiseEventRequest,
     RestartInstanceRequest, ResumeRequest, RewindInstanceRequest, SuspendRequest, TerminateRequest,
-    purge_instances_request,
+    TraceContext, purge_instances_request,
 };
 use longhaul_proto::{REWIND_FROM_HEADER, TERMINATE_AT_ONCE_HEADER};
+use prost::Message;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 
+use crate::caller_trace::CallerTrace;
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, to_hub};
 
@@ -169,17 +171,20 @@ impl Dashboard {
         hub: &str,
         instance_id: String,
         restart_with_new_instance_id: bool,
+        trace: CallerTrace,
     ) -> Result<String, Refusal> {
         let restart = RestartInstanceRequest {
             instance_id,
             restart_with_new_instance_id,
         };
-        let restarted = self.calls().restart_instance(to_hub(hub, restart)?).await?;
+        let mut request = to_hub(hub, restart)?;
+        trace.add_to(request.metadata_mut());
+        let restarted = self.calls().restart_instance(request).await?;
         Ok(restarted.into_inner().instance_id)
     }
 
     /// Starts a new instance with the name, version, input and tags of another one. If `copy` exists already, it is left
-    /// as it is. Returns its id.
+    /// as it is. Returns its id. The copy of a traced instance starts a new trace.
     pub(crate) async fn copy(
         &self,
         hub: &str,
@@ -194,6 +199,8 @@ impl Dashboard {
             .keep_blob(original, view.input.as_deref())
             .await;
         kept.map_err(|error| Refusal::new(ErrorCode::Unavailable, error.to_string()))?;
+        let inspection = self.router().client(original).inspect(original).await?;
+        let trace = inspection.and_then(|it| trace::successor(&it.parent_trace?, &copy));
         let input = view.input.map(|input| String::from_utf8(input.into()));
         let start = CreateInstanceRequest {
             instance_id: copy.clone(),
@@ -205,6 +212,7 @@ impl Dashboard {
             // An empty list replaces no instance.
             orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy::default()),
             tags: view.tags.as_deref().cloned().unwrap_or_default(),
+            parent_trace_context: trace.and_then(|it| TraceContext::decode(it).ok()),
             ..CreateInstanceRequest::default()
         };
         match self.calls().start_instance(to_hub(hub, start)?).await {

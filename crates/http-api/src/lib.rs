@@ -27,6 +27,7 @@ mod body;
 mod breakdown;
 mod budget;
 mod cache;
+mod caller_trace;
 mod cluster_admin;
 mod comparison;
 mod connecting;

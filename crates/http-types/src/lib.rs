@@ -22,8 +22,8 @@ mod json_text;
 mod live;
 mod non_determinism;
 mod orchestrations;
-mod past_rewinds;
 mod overview;
+mod past_rewinds;
 mod path;
 mod phrase;
 mod queues;
@@ -64,7 +64,6 @@ pub use entities::{
     SignalRequest, StateSize,
 };
 pub use history::{History, HistoryEvent, HistoryEventType};
-pub use past_rewinds::{PastRewind, PastRewinds, RemovedStep};
 pub use hubs::{
     Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, OnCodeMismatch, Retention,
     RetentionAge,
@@ -83,6 +82,7 @@ pub use overview::{
     FailingName, Finding, Health, Latencies, NameSummary, OldestWork, Overview, OverviewPoint,
     Series, Severity,
 };
+pub use past_rewinds::{PastRewind, PastRewinds, RemovedStep};
 pub use path::encoded;
 pub use phrase::{PartKind, Phrase, PhrasePart, Piece};
 pub use queues::{

@@ -60,6 +60,7 @@ impl Components {
     #[must_use]
     pub fn of(config: &Config, machine: &Machine) -> Self {
         let (clock, limits) = (machine.clock.clone(), content_limits(config));
+        let start_trace_percent = config.telemetry.start_trace_percent;
         Self {
             group: group_config(config, machine.blocking),
             remote: remote_config(config, machine.blocking),
@@ -80,6 +81,7 @@ impl Components {
                     clock: clock.clone(),
                     limits: limits.clone(),
                     payload_limits: payload_limits.clone(),
+                    start_trace_percent,
                     interceptor: None,
                 }),
             }),

@@ -10,11 +10,11 @@ use longhaul_dispatch::{
     AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge,
     WorkKind, report,
 };
-use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
+use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::turn::{Answer, decide, fail};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, TableFault, Tables};

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_dispatch::{IdleCheck, IdleTransport, LeaseId, WorkKind, WorkerStreams};
+use longhaul_dispatch::{IdleCheck, IdleTransport, LeaseId, Tokens, WorkKind, WorkerStreams};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, InstanceKey};
 use longhaul_partition::{Partitions, Randomness};
 use longhaul_peer::{Class, Contact, Links, RpcEndpoint, RpcSetup, WeakRpcEndpoint};
-use longhaul_types::{HubId, NodeId, PartitionId};
+use longhaul_types::{HubId, NodeId, PartitionId, span_targets};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -156,6 +156,10 @@ impl Router {
         token: &str,
     ) -> Option<(PartitionClient, LeaseId)> {
         let (key, lease) = self.0.partitions.open_token_with_key(hub, kind, token)?;
+        // Links the span of the current call, if there is one, to the work item.
+        if let Some(traceparent) = Tokens::trace(token) {
+            tracing::trace!(target: span_targets::CALLER, traceparent);
+        }
         Some((self.client(&key), lease))
     }
 

@@ -168,6 +168,11 @@ features! {
         "If an instance failed while it was being suspended, its rewind repeats a step until you suspend and resume the instance.";
     RewindRecords: 8, Catalog, "keep the events that a rewind removes",
         "Rewinds do not [keep the events that they remove](../develop/rewinding.md#viewing-removed-steps).";
+    TracePerExecution: 8, Catalog, "start a new trace for a restart or continue-as-new",
+        "Continue-as-new stays in the [trace](../develop/tracing.md#where-traces-start) of the first generation, and a restart under \
+         the same ID has no trace context.";
+    TracedCompletions: 8, Catalog, "link completions to the traces of their work items",
+        "Server spans for the completions of work items have no links, and are sampled by `telemetry.trace_percent`.";
     ForcedTurns: 8, Catalog, "replay an instance on request",
         "[`instance retry --replay`](../operate/attention.md#replay-a-stalled-instance) is unavailable.";
     LastErrors: 8, Links, "search by last error",

@@ -21,6 +21,7 @@ pub mod span_targets;
 mod status;
 pub mod text;
 mod timestamp;
+mod trace_parent;
 mod work_kind;
 
 pub use feature_level::FeatureLevel;
@@ -36,4 +37,5 @@ pub use release::Release;
 pub use retention::{RetentionAges, RetentionPolicy};
 pub use status::Status;
 pub use timestamp::Timestamp;
+pub use trace_parent::TraceParent;
 pub use work_kind::WorkKind;

@@ -1,9 +1,9 @@
-//! The `tracing` targets that the frontend emits and the trace exporter subscribes to.
+//! The `tracing` targets that the trace exporter subscribes to.
 
 /// Target of the span around a call. The server that hosts the gRPC service creates it.
 pub const CALL: &str = "longhaul::spans::call";
 
-/// Target of the event that reports the trace context in the message of the current call, as `traceparent`.
+/// Target of the event that reports the trace context in the message or completion token of the current call, as `traceparent`.
 pub const CALLER: &str = "longhaul::spans::caller";
 
 /// Target of the event that reports a work item on its way to a worker. Its fields describe the item, the time at which

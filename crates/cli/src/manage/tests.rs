@@ -5,6 +5,7 @@ mod every;
 mod hubs;
 mod queues;
 mod reading;
+mod removed;
 mod selecting;
 mod server;
 mod tail;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
-use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
-use longhaul_types::{Feature, HubId};
+use longhaul_engine::{Now, ReadBudget, TableFault, Tables, trace};
+use longhaul_types::{Feature, HubId, span_targets};
 
 use super::{Dispatcher, Position};
 use crate::claimable::Claimable;
@@ -20,7 +20,7 @@ use crate::queue::tiers::Tier;
 use crate::queue::tracker::ItemState;
 use crate::queue::{Popped, Queued};
 use crate::{
-    Claimed, Class, Extensions, HasWorker, HistoryFetch, Item, LeaseId, Share, StreamState,
+    Claimed, Class, Extensions, HasWorker, HistoryFetch, Item, LeaseId, Share, StreamState, Tokens,
     WorkKind,
 };
 
@@ -298,6 +298,15 @@ impl Claim<'_> {
             }
             return Ok(None);
         };
+        if tracing::event_enabled!(target: span_targets::DELIVERED, tracing::Level::TRACE)
+            && self
+                .tables
+                .partition()
+                .level
+                .has(Feature::TracedCompletions)
+        {
+            add_trace_to_token(&mut claimed);
+        }
         if let Some(bytes) = unreceivable(&class, &claimed, worker) {
             let turn = match &claimed {
                 Claimed::Turn { turn, .. } => Some(&turn.context),
@@ -378,5 +387,19 @@ impl Claim<'_> {
             self.served.of_fan_outs += 1;
         }
         delivery
+    }
+}
+
+/// Lets the span of an item's completion follow the trace of the item.
+fn add_trace_to_token(claimed: &mut Claimed) {
+    let (token, trace) = match claimed {
+        Claimed::Turn { token, turn } => (token, trace::of_turn(turn)),
+        Claimed::Activity {
+            token, activity, ..
+        } => (token, trace::of_activity(&activity.event)),
+        Claimed::Batch { .. } | Claimed::Encoded(_) => return,
+    };
+    if let Some(trace) = trace {
+        Tokens::add_trace(token, trace);
     }
 }

@@ -7,11 +7,14 @@
 //! The tag also covers the instance's partition before any split, the task hub of the caller and the kind of work, which
 //! are not in the text. So every node of the cluster can check a token. A token that is used in another hub or for
 //! another kind of work is unknown.
+//!
+//! While the server exports spans, a dot and the work item's `traceparent` follow. They tell any node that receives the completion
+//! whether to sample its span. The tag does not cover them, because a caller can send any `traceparent` in a header, too.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use longhaul_engine::InstanceKey;
-use longhaul_types::{HubId, InstanceId, PartitionCount, PartitionId, limits};
+use longhaul_types::{HubId, InstanceId, PartitionCount, PartitionId, TraceParent, limits};
 
 use crate::lease::token_mac::{TAG_BYTES, TokenMac};
 use crate::{LeaseId, WorkKind};
@@ -72,6 +75,24 @@ impl Tokens {
     pub fn instance(token: &str) -> Option<InstanceId> {
         Some(Text::read(token)?.id)
     }
+
+    /// Adds the trace context of its work item to a token.
+    pub(crate) fn add_trace(token: &mut String, trace: TraceParent) {
+        *token = format!("{token}.{trace}");
+    }
+
+    /// Returns the `traceparent` that a token carries. Does not check whether the token is genuine.
+    pub fn trace(token: &str) -> Option<&str> {
+        split_trace(token).1
+    }
+}
+
+/// Returns a token without its `traceparent`, and the latter.
+fn split_trace(token: &str) -> (&str, Option<&str>) {
+    match token.split_once('.') {
+        Some((rest, trace)) if TraceParent::parse(trace).is_some() => (rest, Some(trace)),
+        _ => (token, None),
+    }
 }
 
 /// The content of a token that was not checked yet.
@@ -83,6 +104,7 @@ struct Text {
 
 impl Text {
     fn read(token: &str) -> Option<Self> {
+        let (token, _) = split_trace(token);
         if token.len() > TOKEN_CHARS_MAX {
             return None;
         }
@@ -150,6 +172,23 @@ mod tests {
             let opened = tokens().open(count(), HUB, KIND, &token);
             assert_eq!(opened, Some((key, LEASE)), "{id}");
         }
+    }
+
+    #[test]
+    fn a_token_can_carry_a_trace_context() {
+        let (key, mut token) = token("a.b");
+        assert_eq!(Tokens::trace(&token), None);
+        let trace = TraceParent::start("seed", 0);
+        Tokens::add_trace(&mut token, trace);
+        assert_eq!(Tokens::trace(&token), Some(trace.to_string().as_str()));
+        assert_eq!(
+            tokens().open(count(), HUB, KIND, &token),
+            Some((key, LEASE))
+        );
+        assert_eq!(
+            tokens().open(count(), HUB, KIND, &format!("{token}0")),
+            None
+        );
     }
 
     #[test]

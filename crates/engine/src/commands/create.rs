@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use longhaul_types::{ExecutionId, Timestamp};
+use bytes::Bytes;
+use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::context::Context;
 use super::purge;
@@ -89,7 +90,9 @@ pub(crate) fn restart(
     context: &mut Context<'_>,
     key: InstanceKey,
     execution: ExecutionId,
+    parent_trace: Option<Bytes>,
 ) -> Result<Reply, TableFault> {
+    let parent_trace = parent_trace.filter(|_| context.has(Feature::TracePerExecution));
     let Some(existing) = context.tables.instance(&key)? else {
         return Ok(Reply::NotFound);
     };
@@ -107,7 +110,7 @@ pub(crate) fn restart(
         scheduled_start: None,
         tags: existing.tags.clone(),
         parent: None,
-        parent_trace: None,
+        parent_trace,
         request_fingerprint: 0,
     };
     purge::make_way(context, &key)?;

@@ -18,6 +18,7 @@ use crate::key::InstanceKey;
 use crate::lists::{self, map, queue};
 use crate::message::{Creation, Message, MessageBody};
 use crate::tables::TableFault;
+use crate::trace;
 
 /// Makes a turn of a running instance due, so that a worker replays its history and sends any actions that are missing from it.
 ///
@@ -441,7 +442,14 @@ fn continue_as_new(
 ) -> Result<(), TableFault> {
     let real = context.real;
     renew(context, key, execution.clone(), input.clone())?;
+    let starts_trace = context.has(Feature::TracePerExecution);
     let instance = context.tables.instance_mut(key)?.expect("just changed");
+    // In one trace, the generations of an eternal orchestration would add spans without end.
+    if let Some(previous) = instance.parent_trace.as_deref().filter(|_| starts_trace)
+        && let Some(next) = trace::successor(previous, execution.as_str())
+    {
+        instance.parent_trace = Some(next);
+    }
     let creation = Creation {
         execution: execution.clone(),
         name: instance.name.clone(),

@@ -101,6 +101,19 @@ fn every_broken_invariant_is_named() {
         it.status = longhaul_engine::Status::Failed;
         it.late_events.kept = 1;
     });
+    check("INV-17", running(), |it| {
+        let kept = vec![longhaul_engine::removed::RewindRecord {
+            number: 1,
+            at: START,
+            execution: it.execution.clone(),
+            status: longhaul_engine::Status::Failed,
+            runs: 1,
+            events: 1,
+            bytes: longhaul_types::limits::REMOVED_BYTES_MAX + 1,
+            dropped_events: 0,
+        }];
+        it.rewinds = Some(longhaul_engine::removed::Rewinds { count: 1, kept }.into());
+    });
     check("INV-13", ended(), |it| {
         let locks = SectionLocks {
             entities: vec![InstanceId::trusted("@a@1")],

@@ -9,8 +9,8 @@ use tonic::{Request, Status};
 
 use super::TaskHubService;
 use super::completion::{self, Completed, CompletionContext};
-use crate::from_proto;
 use crate::validation::fields::BATCH_TOKEN;
+use crate::{from_proto, new_traces};
 
 /// Accepts stale results without effect: the .NET worker repeats calls whose response was lost, and the Java worker
 /// closes its stream on any error.
@@ -45,7 +45,11 @@ pub(super) async fn complete(
         return Ok(Completed::NotLeased(result));
     };
     let token = std::mem::take(&mut result.completion_token);
-    match from_proto::batch_answer(result, &context.limits_in(hub)) {
+    let mut answer = from_proto::batch_answer(result, &context.limits_in(hub));
+    if let Ok(answer) = &mut answer {
+        new_traces::start_in_batch(answer, context.start_trace_percent, &token);
+    }
+    match answer {
         Ok(answer) => match &context.interceptor {
             Some(interceptor) => interceptor.batch(partition, &token, lease, answer).await?,
             None => partition.complete_batch(lease, answer).await?,

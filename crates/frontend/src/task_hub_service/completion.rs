@@ -42,6 +42,8 @@ pub struct CompletionContext {
     pub limits: Limits,
     /// The exceptions from them.
     pub payload_limits: PayloadLimits,
+    /// See [`Config::start_trace_percent`](crate::Config::start_trace_percent).
+    pub start_trace_percent: u32,
     /// Set only by the simulation.
     pub interceptor: Option<Arc<dyn CommitInterceptor>>,
 }

@@ -108,6 +108,7 @@ pub fn service_with(
         clock: dependencies.clock.clone(),
         limits: dependencies.config.limits.clone(),
         payload_limits: dependencies.payload_limits.clone(),
+        start_trace_percent: dependencies.config.start_trace_percent,
         interceptor,
     };
     let service = TaskHubService {

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
-use longhaul_engine::{Command, InstanceKey, InstanceView};
+use longhaul_engine::{Command, InstanceKey, InstanceView, trace};
 use longhaul_proto::sidecar::{RestartInstanceRequest, RestartInstanceResponse};
-use longhaul_types::{ExecutionId, InstanceId};
+use longhaul_types::{ExecutionId, Feature, InstanceId};
 use tonic::{Request, Status};
 
 use super::TaskHubService;
 use crate::caller::Audit;
 use crate::calls::CallName;
+use crate::new_traces;
 use crate::rpc::Rpc;
 use crate::status::{self, Repeat};
 use crate::validation::fields::ORCHESTRATION_ID;
@@ -24,15 +26,31 @@ pub(crate) async fn call(
     let hub = service.hub(request.metadata()).await?;
     let name = service.name_of(Rpc::RestartInstance, hub, &request);
     Audit::of(&request).instance("restart", &request.get_ref().instance_id);
+    let of_caller = new_traces::of_caller(request.metadata());
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
+    let parent_trace = match of_caller {
+        Some(context) => Some(context),
+        None => new_trace(service, &key).await?,
+    };
     let id = match request.restart_with_new_instance_id {
-        true => copy(service, &key).await?,
-        false => again(service, key, name).await?,
+        true => copy(service, &key, parent_trace).await?,
+        false => again(service, key, parent_trace, name).await?,
     };
     Ok(RestartInstanceResponse {
         instance_id: id.as_str().to_owned(),
     })
+}
+
+/// Returns the context of a new trace. If the original instance has a trace, the new one inherits its sampling decision.
+async fn new_trace(service: &TaskHubService, key: &InstanceKey) -> Result<Option<Bytes>, Status> {
+    let dependencies = &service.dependencies;
+    let inspection = dependencies.router.client(key).inspect(key).await;
+    let inspection = inspection.map_err(|error| status::of_read_error(&error))?;
+    let seed = || service.fresh_id().to_string();
+    let original = inspection.and_then(|it| it.parent_trace);
+    let successor = original.and_then(|it| trace::successor(&it, &seed()));
+    Ok(successor.or_else(|| new_traces::start(dependencies.config.start_trace_percent, seed)))
 }
 
 /// Restarts an instance under its own id. If the program repeats the call, it restarts the instance once more, or fails
@@ -40,13 +58,16 @@ pub(crate) async fn call(
 async fn again(
     service: &TaskHubService,
     key: InstanceKey,
+    parent_trace: Option<Bytes>,
     name: CallName,
 ) -> Result<InstanceId, Status> {
     let id = key.id.clone();
-    let client = service.dependencies.router.client(&key);
+    let router = &service.dependencies.router;
+    let client = router.client(&key);
     let restart = Command::Restart {
         key,
         execution: service.fresh_id(),
+        parent_trace: parent_trace.filter(|_| router.has(Feature::TracePerExecution)),
     };
     let reply = client
         .propose(name.of(restart))
@@ -56,7 +77,11 @@ async fn again(
     Ok(id)
 }
 
-async fn copy(service: &TaskHubService, key: &InstanceKey) -> Result<InstanceId, Status> {
+async fn copy(
+    service: &TaskHubService,
+    key: &InstanceKey,
+    parent_trace: Option<Bytes>,
+) -> Result<InstanceId, Status> {
     let router = &service.dependencies.router;
     let view = router
         .client(key)
@@ -71,7 +96,7 @@ async fn copy(service: &TaskHubService, key: &InstanceKey) -> Result<InstanceId,
     let key = InstanceKey::new(key.hub, id.clone());
     let create = CreateInstance {
         key: key.clone(),
-        creation: creation(view, service.fresh_id()),
+        creation: creation(view, service.fresh_id(), parent_trace),
         reuse: ReusePolicy::Default,
         retry_window: Duration::ZERO,
     };
@@ -84,9 +109,8 @@ async fn copy(service: &TaskHubService, key: &InstanceKey) -> Result<InstanceId,
     Ok(id)
 }
 
-/// Returns the data for a copy. It has neither the parent nor the traces of the original, because no parent waits for
-/// the copy.
-fn creation(view: InstanceView, execution: ExecutionId) -> Creation {
+/// Returns the data for a copy. It does not have the parent of the original, because no parent waits for the copy.
+fn creation(view: InstanceView, execution: ExecutionId, parent_trace: Option<Bytes>) -> Creation {
     Creation {
         execution,
         name: view.name,
@@ -95,7 +119,7 @@ fn creation(view: InstanceView, execution: ExecutionId) -> Creation {
         scheduled_start: None,
         tags: view.tags,
         parent: None,
-        parent_trace: None,
+        parent_trace,
         request_fingerprint: 0,
     }
 }

@@ -10,7 +10,7 @@ use super::TaskHubService;
 use crate::caller::{Audit, Rights};
 use crate::from_proto::create_instance;
 use crate::status::{self, Repeat};
-use crate::{metadata, spans};
+use crate::{metadata, new_traces, spans};
 
 pub(crate) async fn call(
     service: &TaskHubService,
@@ -42,9 +42,14 @@ pub(crate) async fn call(
 /// Creates an instance, and notes for the audit log if it replaces another one.
 pub(crate) async fn propose(
     service: &TaskHubService,
-    create: CreateInstance,
+    mut create: CreateInstance,
     audit: &Audit,
 ) -> Result<(), Status> {
+    if create.creation.parent_trace.is_none() {
+        let percent = service.dependencies.config.start_trace_percent;
+        create.creation.parent_trace =
+            new_traces::start(percent, || service.fresh_id().to_string());
+    }
     let key = create.key.clone();
     // Noted before, so that the line is written even if the caller leaves before the reply.
     let may_end_another = create.reuse.replaces_running();

@@ -182,6 +182,7 @@ fn serve(
         clock: Arc::new(Noon),
         limits: config.limits.clone(),
         payload_limits: crate::PayloadLimits::default(),
+        start_trace_percent: config.start_trace_percent,
         interceptor: None,
     };
     let router = Router::new(RouterSetup {

@@ -378,7 +378,9 @@ impl Change<'_> {
             }
             Operation::Restart => {
                 let with_new_id = false;
-                dashboard.restart(hub, id, with_new_id).await?;
+                dashboard
+                    .restart(hub, id, with_new_id, Default::default())
+                    .await?;
             }
             Operation::Copy => {
                 let copy = id_with_tenants(&id, id_separators, &id_of_copy(job.id.as_str(), &id));

@@ -16,6 +16,7 @@ use super::{Answer, answer};
 use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::audit;
+use crate::caller_trace::CallerTrace;
 use crate::json::Body;
 use crate::refusal::Refusal;
 use crate::render;
@@ -170,12 +171,13 @@ pub(super) async fn terminate(
 pub(super) async fn restart(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
+    trace: CallerTrace,
     Body(how): Body<RestartRequest>,
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, "restart", |it| it.restart).await?;
     let id = key.id.as_str().to_owned();
     let with_new_id = how.new_instance_id.unwrap_or(true);
-    let instance_id = dashboard.restart(&hub.name, id, with_new_id).await?;
+    let instance_id = dashboard.restart(&hub.name, id, with_new_id, trace).await?;
     answer(InstanceRef { instance_id })
 }
 

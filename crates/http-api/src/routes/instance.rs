@@ -97,7 +97,9 @@ pub(super) async fn get(
     let mut actions = allowed_actions::of(status);
     caller.restrict(&mut actions, &hub.name);
     let late = inspection.as_ref().map(|it| it.late_events);
-    let recorded_rewinds = inspection.as_ref().and_then(|it| Some(it.rewinds.as_ref()?.count));
+    let recorded_rewinds = inspection
+        .as_ref()
+        .and_then(|it| Some(it.rewinds.as_ref()?.count));
     let history_events = inspection.map(|it| it.record.history_events);
     let summary = summary(&dashboard, &view, history_events)
         .await

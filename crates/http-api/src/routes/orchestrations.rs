@@ -17,6 +17,7 @@ use utoipa::IntoParams;
 
 use super::{Answer, answer, instance};
 use crate::attention;
+use crate::caller_trace::CallerTrace;
 use crate::cursor;
 use crate::filter::{Clock, Filter};
 use crate::json::{Body, Query};
@@ -220,6 +221,7 @@ pub(super) async fn start(
     State(dashboard): State<Dashboard>,
     caller: Permitted,
     Path(hub): Path<String>,
+    trace: CallerTrace,
     Body(start): Body<StartRequest>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<InstanceRef>), Refusal> {
     if start.replace == Some(true) {
@@ -238,6 +240,7 @@ pub(super) async fn start(
         scheduled_start_timestamp: start.scheduled_start.map(render::to_wire),
         orchestration_id_reuse_policy: start.replace.unwrap_or(false).then_some(any),
         tags: start.tags.unwrap_or_default(),
+        parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
     };
     let started = dashboard

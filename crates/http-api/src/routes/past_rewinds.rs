@@ -23,7 +23,6 @@ const NAMES_MAX: usize = 50;
 
 /// Lists the rewinds of an instance, each with the steps that it removed and the earlier status, output or failure.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds", tag = "orchestrations",
-    operation_id = "list_past_rewinds",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = PastRewinds)))]
 pub(super) async fn list(
     State(dashboard): State<Dashboard>,
@@ -47,7 +46,6 @@ pub(super) async fn list(
 
 /// Returns one page of the events that a rewind removed. Their indexes count only these events.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history", tag = "orchestrations",
-    operation_id = "removed_events",
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), Parameters),
     responses((status = 200, body = History)))]
 pub(super) async fn page(
@@ -62,7 +60,6 @@ pub(super) async fn page(
 
 /// Downloads the full payload of an event that a rewind removed.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/{index}/payload", tag = "orchestrations",
-    operation_id = "removed_payload",
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), ("index" = usize, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn payload(
@@ -76,7 +73,6 @@ pub(super) async fn payload(
 
 /// Downloads the events that a rewind removed, with one line of JSON per event.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds/{number}/history/export", tag = "orchestrations",
-    operation_id = "export_removed_events",
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn export(

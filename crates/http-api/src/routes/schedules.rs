@@ -18,6 +18,7 @@ use utoipa::IntoParams;
 use super::{Answer, answer};
 use crate::allowed_actions;
 use crate::audit;
+use crate::caller_trace::CallerTrace;
 use crate::cursor;
 use crate::json::{Body, Query};
 use crate::refusal::Refusal;
@@ -164,6 +165,7 @@ pub(super) async fn update(
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = InstanceRef)))]
 pub(super) async fn run(
     State(dashboard): State<Dashboard>,
+    trace: CallerTrace,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<InstanceRef> {
     let hub = dashboard.hub(&hub)?;
@@ -188,6 +190,7 @@ pub(super) async fn run(
         instance_id: instance_id.clone(),
         name: schedule.orchestration,
         input,
+        parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
     };
     dashboard

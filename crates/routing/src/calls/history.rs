@@ -117,7 +117,11 @@ impl Call for History {
             bytes: known.bytes,
         });
         let key = Some(key_to_wire(&self.key));
-        Request::History(request::History { key, known, rewind: self.rewind })
+        Request::History(request::History {
+            key,
+            known,
+            rewind: self.rewind,
+        })
     }
 
     fn decode(message: Self::Message) -> Result<Self, Malformed> {

@@ -3,3 +3,4 @@
 mod calls;
 mod leaders;
 mod older_nodes;
+mod removed_events;

@@ -142,7 +142,12 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
             reason: reason.clone(),
             step: step.clone(),
         }),
-        Command::Restart { key, execution } => Body::Restart(c::Restart {
+        Command::Restart {
+            key,
+            execution,
+            parent_trace,
+        } => Body::Restart(c::Restart {
+            encoded_parent_trace: parent_trace.clone(),
             key: Some(key_to_wire(key)),
             execution_id: execution_to_wire(execution),
         }),
@@ -286,6 +291,7 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
         Body::Restart(restart) => Command::Restart {
             key: key(restart.key)?,
             execution: execution(&restart.execution_id)?,
+            parent_trace: restart.encoded_parent_trace,
         },
         Body::ForceTerminate(force) => Command::ForceTerminate {
             key: key(force.key)?,

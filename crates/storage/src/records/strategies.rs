@@ -14,7 +14,6 @@ use longhaul_engine::entity::{
     Caller, CriticalSection, Entity, FailureCount, Failures, LockRequest, Operation, Queued,
     RecentRequest, Scheduled,
 };
-use longhaul_engine::removed::{RewindRecord, Rewinds};
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
     Activity, Child, Dialect, Hold, InboxKind, InboxMessage, Instance, ParentLink, SectionLocks,
@@ -24,6 +23,7 @@ use longhaul_engine::key::InstanceKey;
 use longhaul_engine::lists::queue::{Counts, Spilled};
 use longhaul_engine::lists::{Map, Queue};
 use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody, RewindChild};
+use longhaul_engine::removed::{RewindRecord, Rewinds};
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;

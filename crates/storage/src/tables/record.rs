@@ -123,10 +123,11 @@ impl Record {
         /// The keys and the small fields of a record, and its entries in indexes.
         const REST: u64 = 400;
         let bytes = |payload: &Option<Bytes>| payload.as_ref().map_or(0, Bytes::len) as u64;
-        REST + self.removed_bytes() + match self {
-            Self::Instance(it) => it.history.bytes + bytes(&it.input) + bytes(&it.output),
-            Self::Entity(it) => bytes(&it.state),
-        }
+        REST + self.removed_bytes()
+            + match self {
+                Self::Instance(it) => it.history.bytes + bytes(&it.input) + bytes(&it.output),
+                Self::Entity(it) => bytes(&it.state),
+            }
     }
 
     /// Returns the size of the events that rewinds have removed, and that are kept.

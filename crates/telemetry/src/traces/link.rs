@@ -1,30 +1,19 @@
-//! Parses the trace contexts of SDKs: `version-trace-span-flags` in hex digits. Source: W3C Trace Context, level 1.
+//! Converts the trace contexts of SDKs to the span contexts of links.
 
-use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState};
+use longhaul_types::TraceParent;
+use opentelemetry::trace::{SpanContext, TraceFlags, TraceState};
 
 /// Returns the span that `traceparent` names; `None` if it is malformed.
 pub(super) fn parse(traceparent: &str) -> Option<SpanContext> {
-    let mut parts = traceparent.split('-');
-    let version = u8::try_from(hex(parts.next()?, 2)?).ok()?;
-    let trace = TraceId::from(hex(parts.next()?, 32)?);
-    let span = SpanId::from(u64::try_from(hex(parts.next()?, 16)?).ok()?);
-    let flags = TraceFlags::new(u8::try_from(hex(parts.next()?, 2)?).ok()?);
-    // Later versions may have further parts, version 0 must not. Version 255 is invalid.
-    let whole = match version {
-        0 => parts.next().is_none(),
-        1..=254 => true,
-        255 => false,
-    };
-    let context = SpanContext::new(trace, span, flags, true, TraceState::NONE);
-    (whole && context.is_valid()).then_some(context)
-}
-
-fn hex(digits: &str, count: usize) -> Option<u128> {
-    let valid = |digit: u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
-    if digits.len() != count || !digits.bytes().all(valid) {
-        return None;
-    }
-    u128::from_str_radix(digits, 16).ok()
+    let TraceParent { trace, span, flags } = TraceParent::parse(traceparent)?;
+    let (flags, is_remote) = (TraceFlags::new(flags), true);
+    Some(SpanContext::new(
+        trace.into(),
+        span.into(),
+        flags,
+        is_remote,
+        TraceState::NONE,
+    ))
 }
 
 #[cfg(test)]

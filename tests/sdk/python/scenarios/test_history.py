@@ -142,7 +142,10 @@ def test_trace_contexts_pass_through_unchanged(hub: Hub):
     assert scheduled[0].parentTraceContext == context("2") and not scheduled[1].HasField("parentTraceContext")
     worker.answer(turn, raw.continue_as_new(4))
     turn = worker.turn(instance_id)
-    assert turn.started().parentTraceContext == context("1")
+    renewed = turn.started().parentTraceContext
+    version, trace_id, _, flags = renewed.traceParent.split("-")
+    assert trace_id != "1" * 32, "a new generation starts a new trace"
+    assert (version, flags, renewed.traceState.value) == ("00", "01", "vendor=1")
     assert not turn.request.HasField("orchestrationTraceContext"), "a new generation starts a new span"
     worker.answer(turn, raw.complete(1))
     hub.reaches(instance_id, raw.COMPLETED)

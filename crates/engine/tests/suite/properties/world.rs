@@ -361,6 +361,7 @@ impl World {
             Management::Restart => Command::Restart {
                 key: key.clone(),
                 execution,
+                parent_trace: None,
             },
             Management::ForceTerminate => Command::ForceTerminate {
                 key: key.clone(),

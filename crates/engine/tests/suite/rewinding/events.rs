@@ -219,7 +219,14 @@ fn a_restart_begins_without_the_events() {
     }
     assert!(!cluster.partitions[0].lists.is_empty());
     let (key, execution) = (Cluster::key("x"), cluster.fresh());
-    cluster.apply(0, Command::Restart { key, execution });
+    cluster.apply(
+        0,
+        Command::Restart {
+            key,
+            execution,
+            parent_trace: None,
+        },
+    );
     assert_eq!(inbox(&mut cluster), ["ExecutionStarted"]);
     assert!(cluster.partitions[0].lists.is_empty());
 }

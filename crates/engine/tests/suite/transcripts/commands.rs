@@ -62,6 +62,7 @@ fn plain(cluster: &mut Cluster, line: &Line, key: InstanceKey) -> Command {
         },
         "restart" => Command::Restart {
             key,
+            parent_trace: None,
             execution: given_or_fresh(cluster, line),
         },
         "purge" => Command::Purge {

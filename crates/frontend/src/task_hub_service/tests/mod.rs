@@ -8,6 +8,7 @@ mod queries;
 mod repeating;
 mod restarting;
 mod starting;
+mod traces;
 
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, GetInstanceRequest, OrchestrationState, OrchestrationStatus,

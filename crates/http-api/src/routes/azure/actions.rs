@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Named, wire};
+use crate::caller_trace::CallerTrace;
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
@@ -39,6 +40,7 @@ pub(super) struct Create {
 pub(super) async fn create(
     State(dashboard): State<Dashboard>,
     Named(hub): Named,
+    trace: CallerTrace,
     Body(create): Body<Create>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<Value>), Refusal> {
     let request = CreateInstanceRequest {
@@ -49,6 +51,7 @@ pub(super) async fn create(
         scheduled_start_timestamp: create.scheduled_start_timestamp.map(render::to_wire),
         execution_id: create.execution_id,
         tags: create.tags,
+        parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
     };
     let started = dashboard
@@ -185,10 +188,13 @@ pub(super) async fn restart(
     State(dashboard): State<Dashboard>,
     Named(hub): Named,
     Path(instance_id): Path<String>,
+    trace: CallerTrace,
     Body(how): Body<Restart>,
 ) -> Result<String, Refusal> {
     let with_new_id = how.restart_with_new_instance_id;
-    dashboard.restart(&hub.name, instance_id, with_new_id).await
+    dashboard
+        .restart(&hub.name, instance_id, with_new_id, trace)
+        .await
 }
 
 pub(super) async fn purge(

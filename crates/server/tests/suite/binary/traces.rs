@@ -69,7 +69,7 @@ async fn answer_turn(stub: &mut Stub, item: &WorkItem, action: OrchestratorActio
 }
 
 /// Runs one orchestration with one activity, with the trace contexts that an SDK would send.
-async fn run_orchestration(stub: &mut Stub) {
+async fn run_orchestration(stub: &mut Stub, (of_start, of_activity): (&str, &str)) {
     let opened = stub.get_work_items(GetWorkItemsRequest::default()).await;
     let mut stream = opened.expect("served").into_inner();
     let ping = next(&mut stream).await;
@@ -77,7 +77,7 @@ async fn run_orchestration(stub: &mut Stub) {
     let start = CreateInstanceRequest {
         instance_id: "a".to_owned(),
         name: "Order".to_owned(),
-        parent_trace_context: Some(context(START)),
+        parent_trace_context: Some(context(of_start)),
         ..CreateInstanceRequest::default()
     };
     stub.start_instance(start).await.expect("started");
@@ -85,7 +85,7 @@ async fn run_orchestration(stub: &mut Stub) {
     let turn = next(&mut stream).await;
     let schedule = OrchestratorActionType::ScheduleTask(ScheduleTaskAction {
         name: "Pay".to_owned(),
-        parent_trace_context: Some(context(ACTIVITY)),
+        parent_trace_context: Some(context(of_activity)),
         ..ScheduleTaskAction::default()
     });
     answer_turn(stub, &turn, schedule).await;
@@ -94,7 +94,7 @@ async fn run_orchestration(stub: &mut Stub) {
     let Some(Request::ActivityRequest(activity)) = &item.request else {
         panic!("{item:?}");
     };
-    assert_eq!(activity.parent_trace_context, Some(context(ACTIVITY)));
+    assert_eq!(activity.parent_trace_context, Some(context(of_activity)));
     let response = ActivityResponse {
         instance_id: "a".to_owned(),
         task_id: activity.task_id,
@@ -130,7 +130,7 @@ async fn calls_and_work_items_are_linked_to_the_traces_of_sdks() {
     let collector = Collector::start(Manner::Takes).await;
     let dev = traced(&collector.url);
     let mut stub = dev.stub("default").await;
-    run_orchestration(&mut stub).await;
+    run_orchestration(&mut stub, (START, ACTIVITY)).await;
     // The server sends all remaining spans when it stops.
     let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
@@ -146,8 +146,9 @@ async fn calls_and_work_items_are_linked_to_the_traces_of_sdks() {
     };
     assert_eq!(calls("StartInstance"), [[START]]);
     assert_eq!(calls("GetWorkItems"), [[""; 0]]);
-    assert_eq!(calls("CompleteOrchestratorTask"), [[""; 0], [""; 0]]);
-    assert_eq!(calls("CompleteActivityTask"), [[""; 0]]);
+    let own = START.replace("b7ad6b7169203331", ORCHESTRATION_SPAN);
+    assert_eq!(calls("CompleteOrchestratorTask"), [[START], [&own]]);
+    assert_eq!(calls("CompleteActivityTask"), [[ACTIVITY]]);
 
     let dispatched: Vec<&Span> = spans
         .iter()
@@ -158,7 +159,6 @@ async fn calls_and_work_items_are_linked_to_the_traces_of_sdks() {
         let (kind, name) = (text("durabletask.type"), text("durabletask.task.name"));
         (kind, name, links(span))
     });
-    let own = START.replace("b7ad6b7169203331", ORCHESTRATION_SPAN);
     let expected = [
         ("orchestration", "Order", START),
         ("activity", "Pay", ACTIVITY),
@@ -180,6 +180,18 @@ async fn calls_and_work_items_are_linked_to_the_traces_of_sdks() {
     }
     let senders = collector.told_by_senders("service.name");
     assert!(!senders.is_empty() && senders.iter().all(|name| name == "longhaul"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unsampled_orchestration_causes_no_spans() {
+    let collector = Collector::start(Manner::Takes).await;
+    let dev = traced(&collector.url);
+    let [start, activity] = [START, ACTIVITY].map(|it| it.replace("-01", "-00"));
+    run_orchestration(&mut dev.stub("default").await, (&start, &activity)).await;
+    let (status, log) = dev.stop(Signal::TERM);
+    assert_eq!(status.code(), Some(0), "{log}");
+    let names = Vec::from_iter(collector.spans().into_iter().map(|span| span.name));
+    assert_eq!(names, ["TaskHubSidecarService/GetWorkItems"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

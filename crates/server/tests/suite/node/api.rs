@@ -3,6 +3,8 @@
 mod batches;
 mod counts;
 mod problems;
+mod past_rewinds;
+mod traces;
 
 use std::num::NonZeroU32;
 use std::process::ExitCode;

@@ -195,6 +195,7 @@ pub(crate) fn management_commands() -> Vec<(&'static str, Command)> {
             Command::Restart {
                 key: key(),
                 execution: execution(3),
+                parent_trace: None,
             },
         ),
         (

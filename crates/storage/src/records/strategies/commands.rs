@@ -198,8 +198,13 @@ fn any_management_command() -> impl Strategy<Value = Command> {
                 undo,
             }
         ),
-        (any_instance_key(), any_execution())
-            .prop_map(|(key, execution)| Command::Restart { key, execution }),
+        (any_instance_key(), any_execution(), payload()).prop_map(
+            |(key, execution, parent_trace)| Command::Restart {
+                key,
+                execution,
+                parent_trace
+            }
+        ),
         (any_instance_key(), payload())
             .prop_map(|(key, reason)| Command::ForceTerminate { key, reason }),
         vec(any_purge_target(), 0..3).prop_map(|targets| Command::Purge { targets }),

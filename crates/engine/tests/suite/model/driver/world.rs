@@ -220,9 +220,11 @@ impl World {
             Management::Rewind => self.rewind(pick),
             Management::Restart => {
                 let execution = self.engine.fresh();
-                let seen = self
-                    .engine
-                    .ask(&text, |key| Command::Restart { key, execution });
+                let seen = self.engine.ask(&text, |key| Command::Restart {
+                    key,
+                    execution,
+                    parent_trace: None,
+                });
                 let expected = self.model.restart(&id);
                 told(self, &expected, &seen)
             }
