@@ -432,7 +432,7 @@ settings! {
         /// Raft library logs only errors unless you set a level for `openraft`. You can also set `RUST_LOG`.
         log_level: LogLevel = "info";
         /// OpenTelemetry collector URL for request and work item spans, such as `http://localhost:4317`, or `off`. The
-        /// spans are linked to your SDK's traces. SDK trace contexts always pass through unchanged. For HTTP,
+        /// spans are linked to your SDK's traces. They do not change those traces. For HTTP,
         /// `/v1/traces` is appended if the URL has no path. Some `OTEL_*` environment variables also work.
         otlp_endpoint: OtlpEndpoint = "off";
         /// Collector protocol: `grpc`, `http/protobuf` or `auto`, which uses HTTP if the URL has port 4318 or a path,

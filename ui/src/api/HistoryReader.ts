@@ -18,6 +18,11 @@ export interface HistoryState {
 
 const NOTHING: HistoryState = { events: [], total: 0, reading: true };
 
+/** Returns the path of an instance's history, or of the events that one of its rewinds has removed. */
+export function historyPath(hub: string, id: string, rewind?: number): string {
+  return path("hubs", hub, "orchestrations", id, ...(rewind === undefined ? [] : ["rewinds", rewind]), "history");
+}
+
 export class HistoryReader {
   private state = NOTHING;
   private execution: string | undefined;
@@ -30,6 +35,7 @@ export class HistoryReader {
   constructor(
     private readonly hub: string,
     private readonly id: string,
+    private readonly rewind?: number,
   ) {}
 
   readonly subscribe = (listener: () => void): (() => void) => {
@@ -75,7 +81,7 @@ export class HistoryReader {
     const query = { limit: PAGE, cut: CUT, ...(last && { after: last.index, executionId: this.execution }) };
     let page: History;
     try {
-      page = await get<History>(`${path("hubs", this.hub, "orchestrations", this.id)}/history`, query, signal);
+      page = await get<History>(historyPath(this.hub, this.id, this.rewind), query, signal);
     } catch (error) {
       if (!(error instanceof ApiError && error.passing) || signal.aborted) throw error;
       await new Promise((resolve) => setTimeout(resolve, 1_000 * (error.retryAfter ?? 1)));

@@ -1,7 +1,7 @@
 /** All events of the history in order. Only visible rows are rendered. */
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { useEffect, useMemo, useRef, useState } from "react";
-import { path } from "../api/client";
+import { historyPath } from "../api/HistoryReader";
 import type { HistoryEvent } from "../api/types";
 import { type Asked, askedFor, describe } from "../logic/describe";
 import { count, plural } from "../logic/numbers";
@@ -14,12 +14,14 @@ const ROW = 27;
 interface Props {
   hub: string;
   id: string;
+  /** Number of the rewind that has removed the events. Absent for the current history. */
+  rewind?: number;
   events: HistoryEvent[];
   selected: number | undefined;
   onSelect: (index: number) => void;
 }
 
-export function HistoryList({ hub, id, events, selected, onSelect }: Props) {
+export function HistoryList({ hub, id, rewind, events, selected, onSelect }: Props) {
   const [text, setText] = useState("");
   const [failures, setFailures] = useState(false);
   const [newest, setNewest] = useState(false);
@@ -62,11 +64,17 @@ export function HistoryList({ hub, id, events, selected, onSelect }: Props) {
             ? plural(events.length, "event")
             : `${count(shown.length)} of ${count(events.length)}`}
         </span>
-        <a href={`/api/v1${path("hubs", hub, "orchestrations", id)}/history/export`} download>
+        <a href={`/api/v1${historyPath(hub, id, rewind)}/export`} download>
           Download
         </a>
       </div>
-      <div className="history" ref={frame} tabIndex={0} role="region" aria-label="History">
+      <div
+        className="history"
+        ref={frame}
+        tabIndex={0}
+        role="region"
+        aria-label={rewind === undefined ? "History" : `Events removed by rewind ${rewind}`}
+      >
         <div style={{ height: rows.getTotalSize(), position: "relative" }}>
           {rows.getVirtualItems().map((item) => {
             const event = shown[item.index]!;

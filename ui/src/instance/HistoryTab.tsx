@@ -6,6 +6,7 @@ import { ErrorNote } from "../parts/ErrorNote";
 import type { Run } from "../run/useRun";
 import { EventDetails } from "./EventDetails";
 import { HistoryList } from "./HistoryList";
+import { RemovedSteps } from "./RemovedSteps";
 
 /** A new `revision` of the instance loads the new events. */
 export function HistoryTab({ run: { hub, instance, selection, select }, revision }: { run: Run; revision: string }) {
@@ -19,6 +20,7 @@ export function HistoryTab({ run: { hub, instance, selection, select }, revision
   return (
     <div className={event ? "instance" : undefined}>
       <div>
+        <RemovedSteps hub={hub} instance={instance} />
         {error && <ErrorNote error={error} />}
         {reading && total > events.length && (
           <p className="faint small" role="status">

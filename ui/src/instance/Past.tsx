@@ -3,9 +3,11 @@ import { Repeat, UserRound } from "lucide-react";
 import type { Intervention, Orchestration } from "../api/types";
 import { Part } from "../parts/Prose";
 import { Time } from "../parts/Time";
+import { RemovedStepsLink } from "./RemovedSteps";
 
-export function Past({ instance: { continuedAt, intervention } }: { instance: Orchestration }) {
-  if (!continuedAt && !intervention) return null;
+export function Past({ instance }: { instance: Orchestration }) {
+  const { continuedAt, intervention, recordedRewinds } = instance;
+  if (!continuedAt && !intervention && !recordedRewinds) return null;
   return (
     <ul className="past soft wrap" aria-label="Past changes">
       {continuedAt && (
@@ -17,6 +19,7 @@ export function Past({ instance: { continuedAt, intervention } }: { instance: Or
         </li>
       )}
       {intervention && <Change {...intervention} />}
+      <RemovedStepsLink instance={instance} />
     </ul>
   );
 }

@@ -154,6 +154,13 @@ test("rewind from a step", async () => {
   await status(page, "Completed");
   await page.getByRole("link", { name: "Input and output" }).click();
   await page.locator(".sheet").getByText("settled I-1").waitFor();
+
+  await page.getByRole("link", { name: "View the steps that 1 rewind removed" }).click();
+  const removed = page.getByRole("region", { name: "Removed by rewinds" });
+  await removed.getByText("Rewind 1 removed settle").click();
+  await removed.getByText("The status was Failed").waitFor();
+  await removed.getByRole("button", { name: /Activity failed.*the bank is closed/ }).click();
+  await removed.locator(".event-details").getByText("I-1").first().waitFor();
   calm();
 });
 

@@ -4,7 +4,9 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::removed::RewindRecord;
-use longhaul_http_types::{History, HistoryEventType, PastRewind, PastRewinds, RemovedStep};
+use longhaul_http_types::{
+    History, HistoryEventType, PastRewind, PastRewinds, RemovedStep, phrase,
+};
 use longhaul_partition::CommittedHistory;
 use longhaul_types::limits;
 use tokio::sync::SemaphorePermit;
@@ -99,10 +101,10 @@ async fn read<'a>(
     }
     instance::view(dashboard, hub, key).await?;
     let message = format!("rewind {number} of {} is not on record", key.id);
-    Err(Refusal::not_found(message).hint(format!(
-        "rewinds are numbered from 1, and an instance keeps its last {}, up to {} MiB",
-        limits::RECORDED_REWINDS_MAX,
-        limits::REMOVED_BYTES_MAX >> 20
+    Err(Refusal::not_found(message).hint(phrase!(
+        "rewinds are numbered from 1, and an instance keeps its last {count}, up to {size} MiB",
+        count = limits::RECORDED_REWINDS_MAX,
+        size = limits::REMOVED_BYTES_MAX >> 20
     )))
 }
 

@@ -1,10 +1,10 @@
 //! Tests of a node's HTTP API, as the dashboard, the command line and Azure's tools use it.
 
 mod batches;
+mod caller_traces;
+mod compensations;
 mod counts;
 mod problems;
-mod past_rewinds;
-mod traces;
 
 use std::num::NonZeroU32;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Tests of the routes for the events that rewinds have removed.
+//! Tests that a compensation stays on record after a rewind has removed it.
 
 use super::*;
 
