@@ -2,16 +2,18 @@
 
 use super::*;
 
-/// Starts a worker whose `Saga` runs `Charge` and `Release`, and then fails. `Release` has a large input.
+/// Starts a worker whose `Saga` schedules `Charge` and `Release`, and fails. `Release` has a large input.
 fn saga(client: Client) -> Worker {
     let registry = Registry::default().orchestrator("Saga", |turn: &Turn<'_>| {
-        let progress = Progress::of(turn);
-        let id = progress.next_action_id();
-        vec![match progress.activities_scheduled {
-            0 => actions::schedule_activity(id, "Charge", None),
-            1 => actions::schedule_activity(id, "Release", Some("x".repeat(100_000))),
-            _ => actions::fail(id, actions::failure("Declined", "the bank returned 503")),
-        }]
+        let id = Progress::of(turn).next_action_id();
+        vec![
+            actions::schedule_activity(id, "Charge", None),
+            actions::schedule_activity(id + 1, "Release", Some("x".repeat(100_000))),
+            actions::fail(
+                id + 2,
+                actions::failure("Declined", "the bank returned 503"),
+            ),
+        ]
     });
     let slots = Slots::of_each(NonZeroU32::new(16).expect("positive"));
     Worker::start(client, registry, slots, History::Inline)
