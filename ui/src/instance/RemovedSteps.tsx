@@ -79,7 +79,7 @@ function Rewind({ hub, id, rewind }: Props) {
       {isOpen && (
         <div className="stack">
           <p className="soft">
-            The status was {status} until the rewind <Time at={at} />.
+            It was rewound <Time at={at} />. Its status before that was {status}.
             {droppedEvents > 0 &&
               ` ${plural(droppedEvents, "earlier event was", "earlier events were")} dropped, because the rewind removed more than 16 MiB.`}
           </p>

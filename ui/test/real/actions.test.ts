@@ -158,7 +158,7 @@ test("rewind from a step", async () => {
   await page.getByRole("link", { name: "View the steps that 1 rewind removed" }).click();
   const removed = page.getByRole("region", { name: "Removed by rewinds" });
   await removed.getByText("Rewind 1 removed settle").click();
-  await removed.getByText("The status was Failed").waitFor();
+  await removed.getByText("Its status before that was Failed").waitFor();
   await removed.getByRole("button", { name: /Activity failed.*the bank is closed/ }).click();
   await removed.locator(".event-details").getByText("I-1").first().waitFor();
   calm();
