@@ -1,6 +1,6 @@
 //! Dispatches each command to the module that applies it.
 
-use crate::command::Command;
+use crate::command::{Command, Undo};
 use crate::commands::context::Context;
 use crate::commands::{
     activity, blobs, create, delivery, entity, purge, rewind, suspension, terminate, timers, turn,
@@ -9,6 +9,7 @@ use crate::effects::{Outcome, Reply};
 use crate::instance::InboxKind;
 use crate::now::Now;
 use crate::requests::RequestId;
+use crate::rewind::RewindOptions;
 use crate::tables::{TableFault, Tables};
 use crate::{seal, split, upload};
 
@@ -90,25 +91,19 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             execution,
             reason,
             undo,
-        } => rewind::from_client(
-            context,
-            &key,
-            execution,
-            reason,
-            rewind::Extent::Failures(undo),
-        )?,
-        Command::RewindFrom {
+        } => {
+            let options = RewindOptions::default();
+            rewind::from_client(context, &key, execution, reason, &options, undo)?
+        }
+        Command::RewindWith {
             key,
             execution,
             reason,
-            step,
-        } => rewind::from_client(
-            context,
-            &key,
-            execution,
-            reason,
-            rewind::Extent::FromStep(&step),
-        )?,
+            options,
+        } => {
+            let undo = Undo::UnhandledFailures;
+            rewind::from_client(context, &key, execution, reason, &options, undo)?
+        }
         Command::Restart {
             key,
             execution,

@@ -17,6 +17,7 @@ use crate::key::InstanceKey;
 use crate::message::{ChildEnd, Creation, Message};
 use crate::now::Now;
 use crate::requests::RequestId;
+use crate::rewind::RewindOptions;
 use crate::seal::Seal;
 use crate::upload::UploadMark;
 
@@ -93,16 +94,16 @@ pub enum Command {
         /// The failures that are removed from its history.
         undo: Undo,
     },
-    /// A failed instance continues from an earlier step, which runs again with everything after it.
-    RewindFrom {
+    /// Rewinds an instance from a chosen step, or reopens it. Needs the [feature](RewindOptions::feature) of its options.
+    RewindWith {
         /// The instance.
         key: InstanceKey,
         /// Id of the new execution.
         execution: ExecutionId,
         /// Reason, stored in the history.
         reason: Option<Bytes>,
-        /// Name of an activity or a child. It stands for the first call.
-        step: String,
+        /// The instances that are accepted, and the steps that run again.
+        options: Box<RewindOptions>,
     },
     /// An ended instance starts again under its id, with the input of its last generation.
     Restart {

@@ -25,7 +25,7 @@ pub fn turn_ready(instance: &Instance, now: Timestamp) -> bool {
     // The clock may have been set back since the first turn. The instance continues nevertheless.
     let has_begun = instance.turns > 0;
     let is_early = !has_begun && instance.scheduled_start.is_some_and(|start| start > now);
-    if !has_reason || is_early || instance.regains_locks() {
+    if !has_reason || is_early || instance.waits_for_entities() {
         return false;
     }
     match instance.status {

@@ -45,7 +45,10 @@ pub fn expected_message<'a>(
             event,
         } => {
             let activity = map::get::<Activity>(tables, key, *seq)?;
-            let Some(activity) = activity.filter(|it| it.execution == *execution) else {
+            // The result of an activity that has outlived a rewind may get another action id.
+            let is_plain =
+                |it: &Activity| it.execution == *execution && it.awaited_by == *execution;
+            let Some(activity) = activity.filter(is_plain) else {
                 return Ok(None);
             };
             (
@@ -75,7 +78,7 @@ pub fn takes_early_turns(instance: &Instance) -> bool {
     instance.status == Status::Running
         && instance.inbox.is_empty()
         && !instance.replay_pending
-        && !instance.regains_locks()
+        && !instance.waits_for_entities()
         && instance.dialect == Dialect::Portable
         && instance.history.bytes <= limits::INLINE_HISTORY_BYTES_MAX as u64
 }
@@ -103,7 +106,7 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         | Command::ForceTerminate { key: named, .. }
         | Command::Restart { key: named, .. }
         | Command::Rewind { key: named, .. }
-        | Command::RewindFrom { key: named, .. } => is_linked || named == key,
+        | Command::RewindWith { key: named, .. } => is_linked || named == key,
         Command::EndTerminating(keys) => is_linked || keys.contains(key),
         Command::Send(message) => is_linked || message.target == *key,
         Command::Deliver { messages, .. } => {

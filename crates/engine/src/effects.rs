@@ -7,6 +7,7 @@ use longhaul_types::{ExecutionId, PartitionId, Timestamp};
 use crate::entity::Failures;
 use crate::instance::{Dialect, Status};
 use crate::key::InstanceKey;
+use crate::rewind::Obstacle;
 
 /// Result of applying one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +37,9 @@ pub enum Reply {
     NotEnded(Status),
     /// Only a failed instance can be rewound, and this one is in another state; nothing changed.
     NotFailed(Status),
+    /// The options of a rewind do not fit the instance; nothing changed. Rewinds that earlier releases know get
+    /// [`Reply::NotFailed`] or [`Reply::Refused`] instead.
+    NotRewound(Obstacle),
     /// The instance has ended, is in a critical section, lacks the step to rewind from, or cannot take a forced turn; nothing changed.
     Refused,
     /// The partition was split, and does not own all that the command is for; nothing changed.

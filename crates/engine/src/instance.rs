@@ -6,10 +6,10 @@
 //! RUNNING       any              grows     none           committed turns
 //! SUSPENDED     any              grows     none           resume or terminate (other messages wait)
 //! FAILED        late messages    sealed    set            start again, rewind, purge
-//! other ends    empty            sealed    set            start again, purge
+//! other ends    late results     sealed    set            start again, reopen, purge
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -118,6 +118,8 @@ pub struct Instance {
     pub replay_pending: bool,
     /// The external events that a failed instance has not processed. All zero in any other state.
     pub late_events: LateEvents,
+    /// The work that a rewound execution has yet to take over; `None` if there is none.
+    pub handover: Option<Box<Handover>>,
 }
 
 /// Counts of the external events that were waiting when an instance failed, or arrived afterwards.
@@ -149,6 +151,39 @@ impl LateEvents {
         }
         fits
     }
+}
+
+/// The work of earlier executions that a rewound execution takes over, so that it does not happen twice. Needs
+/// [`longhaul_types::Feature::RewindRepeatsNothing`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Handover {
+    /// Request ids of the open calls whose entities have not said yet whether they still have them. The instance has no turn until
+    /// they have.
+    pub unchecked_calls: BTreeSet<Arc<str>>,
+    /// The actions of the turn that failed, until the first turn after the rewind has had the chance to repeat them.
+    pub withdrawn: Vec<Withdrawn>,
+}
+
+/// An action that has taken effect, although a rewind has removed it from the history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Withdrawn {
+    /// The execution that decided it.
+    pub execution: ExecutionId,
+    /// The key by which a result refers to it; `None` unless it is an activity or an entity call.
+    pub awaits: Option<ResultKey>,
+    /// Its encoded `HistoryEvent`.
+    pub event: Bytes,
+    /// The encoded event with its result, if it has succeeded.
+    pub result: Option<Bytes>,
+}
+
+/// The key by which the result of an activity or an entity call refers to its request.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ResultKey {
+    /// The action id of an activity.
+    Activity(i32),
+    /// The request id of a call.
+    Call(Arc<str>),
 }
 
 /// A critical section as recorded in its owner.
@@ -226,7 +261,7 @@ pub enum InboxKind {
 /// A scheduled activity without a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Activity {
-    /// Action id; not unique.
+    /// Action id; not unique. A rewind can change it while a worker runs the activity.
     pub task_id: i32,
     /// Name, for filters.
     pub name: Arc<str>,
@@ -339,6 +374,28 @@ impl Instance {
     pub fn regains_locks(&self) -> bool {
         let mut sections = self.locks.values();
         sections.any(|locks| locks.hold == Hold::Regained)
+    }
+
+    /// Returns whether it has no turns for now, because entities have yet to reply after its rewind.
+    #[must_use]
+    pub fn waits_for_entities(&self) -> bool {
+        let handover = self.handover.as_ref();
+        handover.is_some_and(|it| !it.unchecked_calls.is_empty()) || self.regains_locks()
+    }
+
+    /// Returns whether it was terminated before any worker had taken a turn.
+    #[must_use]
+    pub fn never_ran(&self) -> bool {
+        // The termination itself counts as a turn.
+        self.status == Status::Terminated && self.turns == 1
+    }
+
+    /// Changes the handover, and removes it once it is empty.
+    pub(crate) fn edit_handover<T>(&mut self, edit: impl FnOnce(&mut Handover) -> T) -> T {
+        let mut handover = self.handover.take().unwrap_or_default();
+        let result = edit(&mut handover);
+        self.handover = Some(handover).filter(|it| **it != Handover::default());
+        result
     }
 
     /// Sets the time of the last change to `now`, or to a later date that the instance got from a wrong clock.

@@ -82,7 +82,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
     ];
     let has_failed = instance.status == Status::Failed;
     let is_event = |it: &&InboxMessage| late::is_raised(&it.event);
-    let is_late = |it: &InboxMessage| has_failed && (late::is_success(&it.event) || is_event(&it));
+    let is_late = |it: &InboxMessage| late::is_success(&it.event) || (has_failed && is_event(&it));
     let counts_late_events = if has_failed {
         let inline = instance.inbox.head.iter().filter(is_event).count() as u64;
         let LateEvents { kept, bytes, .. } = instance.late_events;
@@ -108,7 +108,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-2",
-            "an ended instance has no timers or children, and no messages but the late results and events of a failed one",
+            "an ended instance has no timers or children, and no messages but late results, and the late events of a failed one",
             !terminal
                 || (instance.inbox.head.iter().all(is_late)
                     && instance.timers.is_empty()
@@ -126,10 +126,11 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-14",
-            "only a live instance that has begun waits for a replay; it regains or postpones locks only before the replay after a rewind",
+            "only a live instance that has begun waits for a replay; it regains or postpones locks only before the replay after a rewind; only a rewound instance has a handover",
             (!instance.replay_pending || (instance.status != Status::Pending && !terminal))
                 && (!instance.regains_locks() || (instance.rewound && instance.replay_pending))
-                && (!postpones || instance.regains_locks()),
+                && (!postpones || instance.regains_locks())
+                && (instance.handover.is_none() || instance.rewound),
         ),
         (
             "INV-3",

@@ -36,6 +36,7 @@ pub mod query;
 pub mod read_budget;
 pub mod removed;
 pub mod requests;
+pub mod rewind;
 pub mod seal;
 pub mod search;
 pub mod split;
@@ -47,8 +48,6 @@ pub mod view;
 
 pub use apply::apply;
 pub use command::Command;
-pub use commands::rewind::late::activities as late_activities;
-pub use commands::rewind::{ChildFate, PlannedChild, Restart, RewindPlan, plan as plan_rewind};
 pub use effects::{Effect, Outcome, Reply};
 pub use entity::Entity;
 pub use instance::{Dialect, Instance, LateEvents, Status};

@@ -76,6 +76,26 @@ pub enum MessageBody {
     },
     /// Every entity of the section is locked.
     LockGranted(Arc<CriticalSection>),
+    /// A rewound orchestration asks an entity whether it still has a call. If so, the result goes to the new execution.
+    CheckCall(Box<CheckedCall>),
+    /// The entity's reply to [`MessageBody::CheckCall`].
+    CallChecked {
+        /// The call.
+        call: Box<CheckedCall>,
+        /// Whether the entity has yet to run it.
+        is_pending: bool,
+    },
+}
+
+/// A call that had no result when its orchestration was rewound.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckedCall {
+    /// The entity.
+    pub entity: InstanceId,
+    /// The operation, whose caller is the new execution.
+    pub operation: Operation,
+    /// Not before this time.
+    pub due: Option<Timestamp>,
 }
 
 /// Message of a rewound parent to a child that it waits for.
@@ -96,6 +116,8 @@ pub struct RewindChild {
     pub failed: bool,
     /// Which failures are removed from its history.
     pub undo: Undo,
+    /// Whether a terminated child continues where it was stopped.
+    pub reopen: bool,
 }
 
 /// How a child ended.

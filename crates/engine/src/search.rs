@@ -360,6 +360,7 @@ mod tests {
             rewound: false,
             replay_pending: false,
             late_events: Default::default(),
+            handover: None,
             answered: 0,
             dialect: Dialect::default(),
         }

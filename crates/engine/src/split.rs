@@ -141,7 +141,7 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::Terminate { key, .. }
         | Command::CompleteActivity { key, .. }
         | Command::Rewind { key, .. }
-        | Command::RewindFrom { key, .. }
+        | Command::RewindWith { key, .. }
         | Command::Restart { key, .. }
         | Command::FireEarly { key, .. }
         | Command::ForceTurn { key }

@@ -70,6 +70,7 @@ pub(crate) fn of_reply(reply: Reply, id: &InstanceId) -> Result<(), Status> {
         Reply::NotFailed(status) => Err(REWIND_STATE.refuse(&NOT_FAILED, name_of(status)).into()),
         Reply::Stale
         | Reply::Refused
+        | Reply::NotRewound(_)
         | Reply::Purged { .. }
         | Reply::Moved
         | Reply::Received { .. } => Err(fault("unexpected reply to a client's command")),

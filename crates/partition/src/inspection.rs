@@ -15,6 +15,7 @@ use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
 use longhaul_engine::removed::Rewinds;
+use longhaul_engine::rewind::{Leftovers, leftovers};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{
     Entity, InstanceKey, LateEvents, Now, ReadBudget, Status, TableFault, Tables,
@@ -46,8 +47,8 @@ pub struct Inspection {
     pub more: u64,
     /// Whether the partition hands out no work, because it is sealed or being sealed.
     pub is_sealed: bool,
-    /// Action ids of the activities that have succeeded too late for a failed instance. A rewind uses their results.
-    pub late_activities: Vec<i32>,
+    /// The work that has outlived an instance that has ended, which a rewind takes over.
+    pub leftovers: Leftovers,
     /// The external events that a failed instance has kept for a rewind, or dropped.
     pub late_events: LateEvents,
     /// The streams to which the leader does not give its queued work, although they accept it.
@@ -233,7 +234,7 @@ struct FirstEntries {
     activities: Vec<(u64, Activity)>,
     timers: Vec<(u64, Timer)>,
     children: Vec<(u64, Child)>,
-    late_activities: Vec<i32>,
+    leftovers: Leftovers,
 }
 
 impl FirstEntries {
@@ -247,7 +248,7 @@ impl FirstEntries {
             activities: map::first(tables, key, AWAITED_MAX)?,
             timers: map::first(tables, key, AWAITED_MAX)?,
             children: map::first(tables, key, AWAITED_MAX)?,
-            late_activities: longhaul_engine::late_activities(tables, key)?,
+            leftovers: leftovers(tables, key)?,
         })
     }
 }
@@ -368,7 +369,7 @@ impl Here<'_> {
             awaited,
             more,
             is_sealed: self.is_sealed,
-            late_activities: lists.late_activities.clone(),
+            leftovers: lists.leftovers.clone(),
             late_events: instance.late_events,
             blocked: Vec::new(),
         };
@@ -408,7 +409,7 @@ impl Here<'_> {
             awaited: Vec::new(),
             more: 0,
             is_sealed: self.is_sealed,
-            late_activities: Vec::new(),
+            leftovers: Leftovers::default(),
             late_events: LateEvents::default(),
             blocked: Vec::new(),
         };

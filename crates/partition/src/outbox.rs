@@ -199,6 +199,7 @@ pub(crate) fn received(reply: &Reply) -> u64 {
         | Reply::Stale
         | Reply::NotEnded(_)
         | Reply::NotFailed(_)
+        | Reply::NotRewound(_)
         | Reply::Refused
         | Reply::Moved
         | Reply::Purged { .. } => unreachable!("the reply to a delivery is `Received`"),

@@ -30,7 +30,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::ForceTerminate { .. }
         | Command::Restart { .. }
         | Command::Rewind { .. }
-        | Command::RewindFrom { .. }
+        | Command::RewindWith { .. }
         | Command::By { .. }
         // A repetition would force a second turn, or be refused because the first one has ended the instance.
         | Command::ForceTurn { .. }

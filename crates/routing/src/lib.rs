@@ -47,6 +47,6 @@ pub use completions::{CompletionHandler, CompletionKind, CompletionResult, Forwa
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
-pub use rewinds::{Descendant, Descendants, RepeatedActivity};
+pub use rewinds::{AdvisedRewind, Descendant, Descendants, Parent, RewindPreview, RewindRefusal};
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

@@ -1,31 +1,69 @@
-//! Follows a rewind through a tree of instances before it is made, across all partitions.
+//! Checks, previews and advises the rewind of a tree of instances, across all partitions.
 //!
 //! The instances are read one after the other, so the result can be out of date if they change meanwhile.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use longhaul_engine::cause::Cause;
+use longhaul_engine::command::Undo;
 use longhaul_engine::history::Frames;
-use longhaul_engine::history::read::{Stored, failure_of, read};
-use longhaul_engine::{
-    ChildFate, InstanceKey, PlannedChild, Restart, RewindPlan, Status, plan_rewind,
+use longhaul_engine::rewind::{
+    self, Advice, ChildFate, Condition, Obstacle, OverdueTimer, ParentCall, PlannedChild, Repeat,
+    Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
 };
-use longhaul_types::{Feature, InstanceId};
+use longhaul_engine::{Command, InstanceKey, InstanceView, Status};
+use longhaul_types::{ExecutionId, Feature, InstanceId, NeedsUpgrade, Timestamp};
 
 use crate::errors::ReadError;
 use crate::router::Router;
 
 /// Maximum number of children that are looked up for one rewind.
 const CHILDREN_MAX: usize = 2_000;
-/// Maximum number of the activities of descendants that are listed.
-const ACTIVITIES_MAX: usize = 500;
+/// Maximum number of the actions, and of the timers, of descendants that are listed.
+const LISTED_MAX: usize = 500;
 /// Number of children that are looked up concurrently.
 const AT_ONCE: usize = 16;
 /// Maximum number of ancestors that are followed.
 const ANCESTORS_MAX: usize = 50;
+/// Maximum number of rewinds that are advised together.
+const ADVISED_MAX: usize = 20;
+
+/// The reason why a rewind is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RewindRefusal {
+    /// The instance does not exist.
+    NotFound,
+    /// Not all nodes know the options.
+    NeedsUpgrade(NeedsUpgrade),
+    /// The options do not fit the instance.
+    Obstacle(Obstacle),
+    /// The instance is a child, and its parent already has its result or is about to get it. Rewinding the parent from `step` runs the
+    /// child again.
+    ParentHasResult {
+        /// The parent.
+        parent: InstanceId,
+        /// The parent's status.
+        status: Status,
+        /// The parent's call of the instance.
+        step: Step,
+    },
+    /// This descendant would start over, because the cluster lacks [`Feature::RewindKeepsCompletedChildren`].
+    ChildNeedsUpgrade(InstanceId),
+}
+
+/// The effects of a rewind on an instance and its descendants.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RewindPreview {
+    /// The execution that was read, for [`RewindOptions::if_execution`].
+    pub execution: ExecutionId,
+    /// The state of the instance.
+    pub subject: Subject,
+    /// The effects on the instance.
+    pub plan: RewindPlan,
+    /// The effects on its descendants.
+    pub descendants: Descendants,
+}
 
 /// The children that a rewind reaches, at any depth.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,60 +72,22 @@ pub struct Descendants {
     pub found: Vec<Descendant>,
     /// Number of further ones that are known, but were not looked up.
     pub unchecked: usize,
-    /// The first activities that run again in those that are rewound.
-    pub activities: Vec<RepeatedActivity>,
-    /// Number of all such activities.
+    /// The first actions that happen again in those that are rewound or reopened.
+    pub repeats: Vec<(InstanceId, Repeat)>,
+    /// Number of all such actions.
+    pub repeat_count: usize,
+    /// Number of the activities among all such actions.
     pub activity_count: usize,
+    /// The first timers that fire at once in those.
+    pub overdue_timers: Vec<(InstanceId, OverdueTimer)>,
+    /// Those whose rewind [runs nothing](RewindPlan::runs_nothing).
+    pub running_nothing: Vec<InstanceId>,
     /// Number of the results that those keep, without the results that their children may give.
     pub kept: usize,
     /// Number of the external events that those have kept for the rewind.
     pub kept_events: u64,
     /// Number of the external events that they have dropped since they failed.
     pub dropped_events: u64,
-}
-
-/// An activity that runs again after a rewind.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RepeatedActivity {
-    /// The instance that has scheduled it.
-    pub instance: InstanceId,
-    /// Action id.
-    pub task_id: i32,
-    /// Name.
-    pub name: Arc<str>,
-    /// Its own version.
-    pub version: Option<Arc<str>>,
-    /// The innermost error of its last attempt.
-    pub failure: Option<Cause>,
-}
-
-impl RepeatedActivity {
-    /// Returns the activities that run again by the plan for a history.
-    pub fn all(
-        instance: &InstanceId,
-        events: &[Bytes],
-        plan: &RewindPlan,
-    ) -> impl Iterator<Item = Self> {
-        let failed = events.iter().filter_map(|event| match read(event) {
-            Stored::TaskFailed(id) => Some((id, failure_of(event)?)),
-            _ => None,
-        });
-        let failures = BTreeMap::from_iter(failed);
-        plan.activities
-            .iter()
-            .filter_map(move |place| match read(&events[*place]) {
-                Stored::TaskScheduled {
-                    id, name, version, ..
-                } => Some(Self {
-                    instance: instance.clone(),
-                    task_id: id,
-                    name,
-                    version,
-                    failure: failures.get(&id).and_then(|it| Cause::of(it)),
-                }),
-                _ => None,
-            })
-    }
 }
 
 /// A child that a rewind reaches.
@@ -101,51 +101,197 @@ pub struct Descendant {
     pub fate: ChildFate,
 }
 
+/// One of the rewinds that repair a tree of instances.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdvisedRewind {
+    /// The instance to rewind.
+    pub instance: InstanceId,
+    /// The way to rewind it.
+    pub advice: Advice,
+}
+
+/// The parent of an instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Parent {
+    /// Its id.
+    pub instance: InstanceId,
+    /// Its status.
+    pub status: Status,
+    /// Its call of the child.
+    pub call: ParentCall,
+}
+
+impl Descendants {
+    fn add(&mut self, child: &PlannedChild, subject: &Subject, plan: &RewindPlan) {
+        let id = || child.instance.clone();
+        let repeats = plan.repeats.iter().cloned().map(|mut repeat| {
+            repeat.condition = within(child.condition, repeat.condition);
+            (id(), repeat)
+        });
+        self.repeats
+            .extend(repeats.take(LISTED_MAX - self.repeats.len()));
+        self.repeat_count += plan.repeats.len();
+        let activities = plan
+            .repeats
+            .iter()
+            .filter(|it| it.kind == WorkKind::Activity);
+        self.activity_count += activities.count();
+        let timers = plan.overdue_timers.iter().map(|timer| (id(), *timer));
+        self.overdue_timers
+            .extend(timers.take(LISTED_MAX - self.overdue_timers.len()));
+        self.running_nothing.extend(plan.runs_nothing.then(id));
+        self.kept += plan.kept;
+        self.kept_events += subject.late_events.kept;
+        self.dropped_events += subject.late_events.dropped;
+    }
+}
+
+/// Returns the condition of an action in a child, which is only certain if the parent is certain to wait for that child.
+fn within(child: Condition, action: Condition) -> Condition {
+    match (child, action) {
+        (Condition::Always, _) | (_, Condition::IfReachedLater | Condition::IfUnsuccessful) => {
+            action
+        }
+        (_, Condition::Always | Condition::IfReached) => Condition::IfReached,
+    }
+}
+
 impl Router {
-    /// Returns what becomes of the children in the plan for the instance `root`, and of the children of those that are rewound.
+    /// Returns the command for a rewind, after the checks that the instance's partition cannot make.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn rewound_descendants(
+    pub async fn rewind_command(
         &self,
-        root: &InstanceKey,
-        children: Vec<PlannedChild>,
-    ) -> Result<Descendants, ReadError> {
-        let mut all = Descendants::default();
-        let mut rewound = VecDeque::new();
-        let mut next = Some((root.clone(), children));
-        while let Some((parent, mut children)) = next.take() {
-            let room = CHILDREN_MAX - all.found.len();
-            all.unchecked += children.len().saturating_sub(room);
+        key: &InstanceKey,
+        execution: ExecutionId,
+        reason: Option<Bytes>,
+        mut options: RewindOptions,
+    ) -> Result<Result<Command, RewindRefusal>, ReadError> {
+        if let Err(refusal) = self.check_features(&options) {
+            return Ok(Err(refusal));
+        }
+        if options.reopen {
+            let Some(view) = self.client(key).view(key).await? else {
+                return Ok(Err(RewindRefusal::NotFound));
+            };
+            if let Some(refusal) = self.refusal_of_parent(&view).await? {
+                return Ok(Err(refusal));
+            }
+            // The check only holds for this execution.
+            options.if_execution.get_or_insert(view.execution);
+        }
+        if let Some(child) = self.child_lost_before_upgrade(key, &options).await? {
+            return Ok(Err(RewindRefusal::ChildNeedsUpgrade(child)));
+        }
+        let key = key.clone();
+        Ok(Ok(match options.feature() {
+            None => Command::Rewind {
+                key,
+                execution,
+                reason,
+                undo: Undo::UnhandledFailures,
+            },
+            Some(_) => Command::RewindWith {
+                key,
+                execution,
+                reason,
+                options: Box::new(options),
+            },
+        }))
+    }
+
+    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of
+    /// [`RewindRefusal::ChildNeedsUpgrade`], the preview has a descendant with [`Restart::NeedsUpgrade`].
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn preview_rewind(
+        &self,
+        key: &InstanceKey,
+        options: &RewindOptions,
+        now: Timestamp,
+    ) -> Result<Result<RewindPreview, RewindRefusal>, ReadError> {
+        if let Err(refusal) = self.check_features(options) {
+            return Ok(Err(refusal));
+        }
+        let Some((view, subject)) = self.rewind_subject(key).await? else {
+            return Ok(Err(RewindRefusal::NotFound));
+        };
+        if options.reopen
+            && let Some(refusal) = self.refusal_of_parent(&view).await?
+        {
+            return Ok(Err(refusal));
+        }
+        let plan = match self.plan(&subject, options, now) {
+            Ok(plan) => plan,
+            Err(obstacle) => return Ok(Err(RewindRefusal::Obstacle(obstacle))),
+        };
+        if options
+            .if_execution
+            .as_ref()
+            .is_some_and(|it| *it != view.execution)
+        {
+            return Ok(Err(RewindRefusal::Obstacle(Obstacle::ExecutionChanged)));
+        }
+        let descendants = self.descendants(key, plan.children.clone(), now).await?;
+        Ok(Ok(RewindPreview {
+            execution: view.execution,
+            subject,
+            plan,
+            descendants,
+        }))
+    }
+
+    /// Returns the rewinds that repair a failed instance, in the order in which to make them. The last one is that of the instance.
+    /// Those before it are for descendants that have handled a failure, which the rewind of their parent would not run again.
+    ///
+    /// The result is empty unless the instance has failed.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn advise_rewind(&self, key: &InstanceKey) -> Result<Vec<AdvisedRewind>, ReadError> {
+        let level = self.partitions().allowed_level();
+        let mut advised = Vec::new();
+        let mut next = VecDeque::from([(key.clone(), true)]);
+        let mut room = CHILDREN_MAX;
+        while advised.len() < ADVISED_MAX
+            && let Some((key, is_root)) = next.pop_front()
+        {
+            let Some((_, subject)) = self.rewind_subject(&key).await? else {
+                continue;
+            };
+            let Some(advice) = rewind::advise(&subject, level) else {
+                continue;
+            };
+            let plan = self.plan(&subject, &advice.options(), Timestamp::EPOCH);
+            let mut children = plan.map(|it| it.children).unwrap_or_default();
+            children.retain(|it| it.condition == Condition::Always);
             children.truncate(room);
-            let lookups: Vec<_> = children
-                .into_iter()
-                .map(|child| self.descendant(&parent, child))
-                .collect();
-            let found: Vec<Descendant> = stream::iter(lookups)
-                .buffered(AT_ONCE)
-                .try_collect()
-                .await?;
-            let failed = found.iter().filter(|it| it.fate == ChildFate::Rewound);
-            rewound.extend(failed.map(|it| InstanceKey::new(root.hub, it.child.instance.clone())));
-            all.found.extend(found);
-            if let Some(key) = rewound.pop_front() {
-                let inspection = self.client(&key).inspect(&key).await?;
-                let late = inspection.map(|it| (it.late_activities, it.late_events));
-                let (late, late_events) = late.unwrap_or_default();
-                all.kept_events += late_events.kept;
-                all.dropped_events += late_events.dropped;
-                let events = self.events(&key).await?;
-                let plan = self.plan_rewind(&events, None, &late).unwrap_or_default();
-                let room = ACTIVITIES_MAX - all.activities.len();
-                all.activities
-                    .extend(RepeatedActivity::all(&key.id, &events, &plan).take(room));
-                all.activity_count += plan.activities.len();
-                all.kept += plan.kept;
-                next = Some((key, plan.children));
+            room -= children.len();
+            let found = self.look_up(&key, children).await?.into_iter();
+            let failed = found.filter(|it| it.fate == ChildFate::Rewound);
+            next.extend(failed.map(|it| (InstanceKey::new(key.hub, it.child.instance), false)));
+            if is_root || !matches!(advice, Advice::Rewind | Advice::FixCode) {
+                advised.push(AdvisedRewind {
+                    instance: key.id,
+                    advice,
+                });
             }
         }
-        Ok(all)
+        advised.reverse();
+        Ok(advised)
+    }
+
+    /// Returns the parent of an instance; `None` if it has none, or if the parent's history has no call of it.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn parent_of(&self, key: &InstanceKey) -> Result<Option<Parent>, ReadError> {
+        match self.client(key).view(key).await? {
+            Some(view) => self.parent_by_view(&view).await,
+            None => Ok(None),
+        }
     }
 
     /// Returns the topmost ancestor whose rewind reaches a failed instance; `None` if that of its parent does not.
@@ -169,14 +315,13 @@ impl Router {
             }
             let is_reached = |it: &PlannedChild| {
                 it.instance == child.key.id
+                    && it.condition == Condition::Always
                     && it.fate(&parent.id, Some(&child)) == ChildFate::Rewound
             };
-            if !self
-                .awaited_children(&parent, None)
-                .await?
-                .iter()
-                .any(is_reached)
-            {
+            let children = self
+                .planned_children(&parent, &RewindOptions::default())
+                .await?;
+            if !children.iter().any(is_reached) {
                 break;
             }
             topmost = Some(parent.id);
@@ -184,14 +329,87 @@ impl Router {
         Ok(topmost)
     }
 
-    /// Returns a child that a rewind would start again only because the cluster is not upgraded yet.
+    /// Reads the state on which the rewind of an instance depends; `None` if it does not exist.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn child_lost_before_upgrade(
+    pub async fn rewind_subject(
         &self,
         key: &InstanceKey,
-        from: Option<&str>,
+    ) -> Result<Option<(InstanceView, Subject)>, ReadError> {
+        let client = self.client(key);
+        let Some(view) = client.view(key).await? else {
+            return Ok(None);
+        };
+        let Some(inspection) = client.inspect(key).await? else {
+            return Ok(None);
+        };
+        let runs = client
+            .history(key)
+            .await?
+            .into_iter()
+            .flat_map(|it| it.runs);
+        let subject = Subject {
+            status: view.status,
+            events: runs.flat_map(Frames::new).map_while(Result::ok).collect(),
+            leftovers: inspection.leftovers,
+            late_events: inspection.late_events,
+        };
+        Ok(Some((view, subject)))
+    }
+
+    fn check_features(&self, options: &RewindOptions) -> Result<(), RewindRefusal> {
+        let known = options.feature().map_or(Ok(()), |it| self.require(it));
+        known.map_err(RewindRefusal::NeedsUpgrade)
+    }
+
+    /// Returns what a rewind does by the rules that the cluster follows now.
+    fn plan(
+        &self,
+        subject: &Subject,
+        options: &RewindOptions,
+        now: Timestamp,
+    ) -> Result<RewindPlan, Obstacle> {
+        rewind::plan(subject, options, self.partitions().allowed_level(), now)
+    }
+
+    async fn parent_by_view(&self, child: &InstanceView) -> Result<Option<Parent>, ReadError> {
+        let Some(instance) = child.parent.clone() else {
+            return Ok(None);
+        };
+        let key = InstanceKey::new(child.key.hub, instance.clone());
+        let level = self.partitions().allowed_level();
+        Ok(self.rewind_subject(&key).await?.and_then(|(_, parent)| {
+            Some(Parent {
+                instance,
+                status: parent.status,
+                call: rewind::parent_call(&parent, &child.key.id, level)?,
+            })
+        }))
+    }
+
+    /// Refuses to reopen a child whose new result could not reach its parent. A failed child can be rewound in any case.
+    async fn refusal_of_parent(
+        &self,
+        view: &InstanceView,
+    ) -> Result<Option<RewindRefusal>, ReadError> {
+        if !view.status.is_terminal() || view.status == Status::Failed {
+            return Ok(None);
+        }
+        let parent = self.parent_by_view(view).await?;
+        let parent = parent.filter(|it| it.call.has_result());
+        Ok(parent.map(|it| RewindRefusal::ParentHasResult {
+            parent: it.instance,
+            status: it.status,
+            step: it.call.step,
+        }))
+    }
+
+    /// Returns a child that a rewind would start again only because the cluster is not upgraded yet.
+    async fn child_lost_before_upgrade(
+        &self,
+        key: &InstanceKey,
+        options: &RewindOptions,
     ) -> Result<Option<InstanceId>, ReadError> {
         if self.has(Feature::RewindKeepsCompletedChildren) {
             return Ok(None);
@@ -200,10 +418,10 @@ impl Router {
         if view.is_none_or(|it| it.status != Status::Failed) {
             return Ok(None);
         }
-        let children = self.awaited_children(key, from).await?;
+        let children = self.planned_children(key, options).await?;
         let Descendants {
             found, unchecked, ..
-        } = self.rewound_descendants(key, children).await?;
+        } = self.descendants(key, children, Timestamp::EPOCH).await?;
         if unchecked > 0 {
             tracing::warn!(
                 instance_id = key.id.as_str(),
@@ -217,30 +435,61 @@ impl Router {
         Ok(lost.map(|it| it.child.instance))
     }
 
-    /// Returns what a rewind does by the rules that the cluster follows now: see [`plan_rewind`].
-    #[must_use]
-    pub fn plan_rewind(
-        &self,
-        events: &[Bytes],
-        from: Option<&str>,
-        late: &[i32],
-    ) -> Option<RewindPlan> {
-        plan_rewind(events, from, late, self.partitions().allowed_level())
-    }
-
-    async fn awaited_children(
+    async fn planned_children(
         &self,
         key: &InstanceKey,
-        from: Option<&str>,
+        options: &RewindOptions,
     ) -> Result<Vec<PlannedChild>, ReadError> {
-        let plan = self.plan_rewind(&self.events(key).await?, from, &[]);
+        let subject = self.rewind_subject(key).await?;
+        let plan = subject.and_then(|(_, it)| self.plan(&it, options, Timestamp::EPOCH).ok());
         Ok(plan.map(|it| it.children).unwrap_or_default())
     }
 
-    async fn events(&self, key: &InstanceKey) -> Result<Vec<Bytes>, ReadError> {
-        let history = self.client(key).history(key).await?;
-        let runs = history.into_iter().flat_map(|it| it.runs);
-        Ok(runs.flat_map(Frames::new).map_while(Result::ok).collect())
+    /// Returns what becomes of the children in the plan for the instance `root`, and of the children of those that continue.
+    async fn descendants(
+        &self,
+        root: &InstanceKey,
+        children: Vec<PlannedChild>,
+        now: Timestamp,
+    ) -> Result<Descendants, ReadError> {
+        let mut all = Descendants::default();
+        let mut rewound = VecDeque::new();
+        let mut next = Some((root.clone(), children));
+        while let Some((parent, mut children)) = next.take() {
+            let room = CHILDREN_MAX - all.found.len();
+            all.unchecked += children.len().saturating_sub(room);
+            children.truncate(room);
+            let found = self.look_up(&parent, children).await?;
+            let is_rewound =
+                |it: &&Descendant| matches!(it.fate, ChildFate::Rewound | ChildFate::Reopened);
+            rewound.extend(found.iter().filter(is_rewound).map(|it| it.child.clone()));
+            all.found.extend(found);
+            if let Some(child) = rewound.pop_front() {
+                let key = InstanceKey::new(root.hub, child.instance.clone());
+                let mut children = Vec::new();
+                if let Some((_, subject)) = self.rewind_subject(&key).await?
+                    && let Ok(plan) = self.plan(&subject, &child.options(), now)
+                {
+                    all.add(&child, &subject, &plan);
+                    children = plan.children;
+                }
+                for it in &mut children {
+                    it.condition = within(child.condition, it.condition);
+                }
+                next = Some((key, children));
+            }
+        }
+        Ok(all)
+    }
+
+    async fn look_up(
+        &self,
+        parent: &InstanceKey,
+        children: Vec<PlannedChild>,
+    ) -> Result<Vec<Descendant>, ReadError> {
+        let lookups = children.into_iter().map(|it| self.descendant(parent, it));
+        let lookups: Vec<_> = lookups.collect();
+        stream::iter(lookups).buffered(AT_ONCE).try_collect().await
     }
 
     async fn descendant(

@@ -27,6 +27,7 @@ mod instance_counts;
 mod list;
 mod message;
 mod partition;
+mod rewinding;
 mod rewinds;
 #[cfg(test)]
 pub(crate) mod samples;

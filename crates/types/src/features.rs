@@ -166,6 +166,12 @@ features! {
         "Failed instances drop external events instead of [keeping them for a rewind](../develop/rewinding.md#events-sent-after-the-failure).";
     RewindEndsSuspension: 8, Catalog, "end a suspension in a rewind",
         "If an instance failed while it was being suspended, its rewind repeats a step until you suspend and resume the instance.";
+    RewindOptions: 8, Catalog, "reopen instances or rewind from a single call",
+        "`--reopen`, `--call` and `--drop-events` are unavailable in [rewinds](../develop/rewinding.md). Instances that complete or \
+         are terminated drop the results that they have not processed, so reopening them later runs those steps again.";
+    RewindRepeatsNothing: 8, Catalog, "rewind without repeating actions",
+        "A rewind can repeat the actions of the turn that failed, and an entity call that completes during the rewind. In Python and \
+         JavaScript, it does not rerun a failed step that the code awaited late.";
     RewindRecords: 8, Catalog, "keep the events that a rewind removes",
         "Rewinds do not [keep the events that they remove](../develop/rewinding.md#viewing-removed-steps).";
     TracePerExecution: 8, Catalog, "start a new trace for a restart or continue-as-new",

@@ -1,9 +1,10 @@
 //! Applies the result of an activity.
 
 use bytes::Bytes;
-use longhaul_types::ExecutionId;
+use longhaul_types::{ExecutionId, Feature};
 
 use super::context::Context;
+use super::rewind::renumber;
 use crate::effects::Reply;
 use crate::instance::Activity;
 use crate::key::InstanceKey;
@@ -22,6 +23,12 @@ pub(crate) fn complete(
     let is_meant = |activity: &Activity| activity.execution == *execution;
     let Some(activity) = map::remove_if(context.tables, key, seq, is_meant)? else {
         return Ok(Reply::Stale);
+    };
+    let may_be_renumbered =
+        activity.awaited_by != activity.execution && context.has(Feature::RewindRepeatsNothing);
+    let event = match may_be_renumbered {
+        true => renumber::with_id(&event, activity.task_id),
+        false => event,
     };
     context.push_result(key, &activity.awaited_by, event)?;
     Ok(Reply::Done)

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::delivery;
-use super::rewind::late;
+use super::rewind::{calls, late, withdrawn};
 use crate::dispatch;
 use crate::effects::{Effect, Outcome, Reply};
 use crate::history::event;
@@ -134,8 +134,8 @@ impl<'a> Context<'a> {
         Ok(Reply::Done)
     }
 
-    /// Puts a message into the inbox if the instance is live and still runs `execution`, or if it has failed and keeps
-    /// the message for a rewind. Otherwise drops the message.
+    /// Puts a result into the inbox if the instance is live and still runs `execution`. Otherwise drops it, unless it is kept for a
+    /// later rewind, or a rewound execution takes it over.
     pub(crate) fn push_result(
         &mut self,
         key: &InstanceKey,
@@ -143,13 +143,17 @@ impl<'a> Context<'a> {
         event: Bytes,
     ) -> Result<(), TableFault> {
         let real = self.real;
-        let target = self
-            .tables
-            .instance_mut(key)?
-            .filter(|it| it.execution == *execution);
-        let Some(instance) = target else {
+        let Some(instance) = self.tables.instance_mut(key)? else {
             return Ok(());
         };
+        if instance.execution != *execution {
+            if !calls::take_result(instance, &event) {
+                withdrawn::keep_result(instance, execution, event);
+                return Ok(());
+            }
+            let current = instance.execution.clone();
+            return self.push_result(key, &current, event);
+        }
         let result = InboxMessage::result(execution.clone(), event);
         if instance.status.is_terminal() {
             return late::arrive(self, key, result);

@@ -163,6 +163,7 @@ pub(crate) fn insert(
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),
+        handover: None,
     };
     context
         .effects

@@ -69,6 +69,10 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
         MessageBody::Unlock { section, owner } => locks::unlock(context, &target, &section, &owner),
         MessageBody::Answer { execution, event } => context.push_result(&target, &execution, event),
         MessageBody::LockGranted(section) => locks::granted(context, &target, &section),
+        MessageBody::CheckCall(call) => rewind::calls::check(context, &target, call),
+        MessageBody::CallChecked { call, is_pending } => {
+            rewind::calls::checked(context, &target, *call, is_pending)
+        }
         MessageBody::Event(event) => context
             .push_from_client(&target, InboxKind::Other, event)
             .map(drop),

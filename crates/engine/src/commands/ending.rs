@@ -37,7 +37,7 @@ pub(crate) struct Recursion {
 }
 
 /// Makes the instance terminal: stores the result, clears its inbox and timers, releases its locks, and notifies its
-/// parent and children. A failed instance keeps its [`late`] messages. The caller has already appended the last events to
+/// parent and children. Its [`late`] messages stay for a rewind. The caller has already appended the last events to
 /// the history.
 pub(crate) fn end(
     context: &mut Context<'_>,

@@ -109,7 +109,7 @@ fn overtakes_lock_request(
 
 /// Handles a call that a rewound orchestration repeats. If the call is still pending, it keeps its place, and its
 /// result goes to the new execution. Returns whether it was pending.
-fn asked_before(
+pub(crate) fn asked_before(
     context: &mut Context<'_>,
     key: &InstanceKey,
     again: &Operation,

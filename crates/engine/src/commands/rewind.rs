@@ -1,4 +1,4 @@
-//! Rewinds a failed instance: removes failures from its history, so that what had failed runs again.
+//! Rewinds an instance that has ended: removes steps from its history, so that they run again.
 //!
 //! ```text
 //! OS ES(A) Sched(1) OS Done(1) Sched(2) OS Failed(2) ExecutionCompleted       before: activity 2 has failed
@@ -7,77 +7,57 @@
 //!
 //! OS is OrchestratorStarted, and ES is ExecutionStarted with its execution id.
 //!
-//! A failure that the orchestrator has handled stays, because the decisions after it depend on it: see [`failures`].
+//! [`cut`] decides what is removed. A failure that the orchestrator has handled stays, because the decisions after it depend on it:
+//! see [`failures`]. A terminated instance only loses its termination. The actions of a turn that failed are removed, but do not take
+//! effect twice: see [`withdrawn`].
 //!
-//! The new execution waits for everything that the failed one was waiting for: timers are armed again, calls and lock
-//! requests without a result are sent again, and children follow their parent: see [`children`].
+//! The new execution waits for everything that the earlier one was waiting for: timers are armed again, [`calls`] and lock
+//! requests without a result are resumed, and [`children`] follow their parent.
 //!
 //! An activity that is still running continues, and is completed under the execution that scheduled it. Its result goes
 //! to the new execution only if the remaining history has the activity without a result; otherwise it is dropped.
-//! Activities and calls that have succeeded after the end of the failed execution keep their results, and external events
-//! that it has not processed are delivered: see [`late`].
+//! Activities and calls that have succeeded after the end of the execution keep their results, and external events
+//! that a failed one has not processed are delivered: see [`late`].
 //!
-//! The failed execution released its locks when it ended, but in the replay of its history the orchestrator is still
+//! The earlier execution released its locks when it ended, but in the replay of its history the orchestrator is still
 //! inside its critical sections. The entities are therefore locked again before the first turn. SDKs also unlock
 //! entities in the turn that ends an orchestration. These unlocks are removed together with the end, because the replay
 //! does not get that far.
 
+pub(crate) mod actions;
+pub(crate) mod advice;
+mod blame;
+pub(crate) mod calls;
 pub(crate) mod children;
+mod cut;
 mod failures;
-mod from_step;
+pub(crate) mod fate;
 pub(crate) mod late;
 mod past;
-mod plan;
-mod renumber;
+pub(crate) mod plan;
+pub(crate) mod renumber;
+pub(crate) mod steps;
 mod waiting;
+pub(crate) mod withdrawn;
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use failures::Undone;
+use cut::Cut;
 use longhaul_types::{ExecutionId, Feature, limits};
 use past::Past;
-pub use plan::{ChildFate, PlannedChild, Restart, RewindPlan, plan};
 
 use super::context::Context;
-use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::dispatch::committed_history;
 use crate::effects::{Effect, Reply};
-use crate::history::read::open_suspensions;
 use crate::history::{Frames, History, event, frame};
-use crate::instance::{Activity, InboxMessage, ParentLink, Status};
+use crate::instance::{Activity, InboxMessage, LateEvents, ParentLink, Status};
 use crate::key::InstanceKey;
 use crate::lists::{self, map, queue};
 use crate::message::Creation;
+use crate::rewind::{Obstacle, RewindOptions};
 use crate::tables::TableFault;
-
-/// The part of a history that a rewind removes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Extent<'a> {
-    /// Failed steps.
-    Failures(Undo),
-    /// Unhandled failures, and everything from the step with this name on: see [`from_step`].
-    FromStep(&'a str),
-}
-
-impl Extent<'_> {
-    /// Returns the events to remove; `None` if the history lacks the step.
-    fn undone(self, events: &[Bytes], level: FeatureLevel) -> Option<Undone> {
-        match self {
-            Self::Failures(undo) => Some(failures::undone(events, undo, level)),
-            Self::FromStep(step) => from_step::undone(events, step, level),
-        }
-    }
-
-    /// Returns the failures that are removed from the histories of failed children.
-    fn in_children(self) -> Undo {
-        match self {
-            Self::Failures(undo) => undo,
-            Self::FromStep(_) => Undo::UnhandledFailures,
-        }
-    }
-}
 
 /// Rewinds an instance for a client.
 pub(crate) fn from_client(
@@ -85,7 +65,8 @@ pub(crate) fn from_client(
     key: &InstanceKey,
     execution: ExecutionId,
     reason: Option<Bytes>,
-    extent: Extent<'_>,
+    options: &RewindOptions,
+    undo: Undo,
 ) -> Result<Reply, TableFault> {
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
@@ -93,11 +74,27 @@ pub(crate) fn from_client(
     if instance.execution == execution {
         return Ok(Reply::Done);
     }
-    if instance.status != Status::Failed {
-        return Ok(Reply::NotFailed(instance.effective_status()));
+    if let Err(obstacle) = cut::check(instance.effective_status(), instance.never_ran(), options) {
+        return Ok(refusal(obstacle, options));
+    }
+    if options
+        .if_execution
+        .as_ref()
+        .is_some_and(|it| *it != instance.execution)
+    {
+        return Ok(refusal(Obstacle::ExecutionChanged, options));
     }
     let parent = instance.parent.clone();
-    rewind(context, key, execution, parent, reason, extent)
+    rewind(context, key, execution, parent, reason, (options, undo))
+}
+
+/// Returns the reply for an obstacle. Rewinds that earlier releases know keep their replies.
+fn refusal(obstacle: Obstacle, options: &RewindOptions) -> Reply {
+    match obstacle {
+        Obstacle::NotFailed(status) => Reply::NotFailed(status),
+        _ if options.feature() != Some(Feature::RewindOptions) => Reply::Refused,
+        _ => Reply::NotRewound(obstacle),
+    }
 }
 
 fn rewind(
@@ -106,22 +103,21 @@ fn rewind(
     execution: ExecutionId,
     parent: Option<Arc<ParentLink>>,
     reason: Option<Bytes>,
-    extent: Extent<'_>,
+    (options, undo): (&RewindOptions, Undo),
 ) -> Result<Reply, TableFault> {
-    let at = context.real;
+    let (at, level) = (context.real, context.tables.partition().level);
     let history = committed_history(context.tables, key)?.expect("the instance exists");
     let events = unframed(key, history)?;
-    let Some(mut undone) = extent.undone(&events, context.tables.partition().level) else {
-        return Ok(Reply::Refused);
+    let status = context.tables.instance(key)?.expect("just read").status;
+    let cut = match Cut::of(&events, status, (options, undo), level) {
+        Ok(cut) => cut,
+        Err(obstacle) => return Ok(refusal(obstacle, options)),
     };
-    if context.has(Feature::RewindEndsSuspension) {
-        // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
-        undone.places.extend(open_suspensions(&events));
-    }
-    let events = undone.renumbering.apply(events);
-    let mut past = Past::of(&events, undone.places);
-    past.renumbering = undone.renumbering;
-    let late = late::release(context, key, &mut past, &execution)?;
+    let late = take_leftovers(context, key, &events, &cut, options)?;
+    let events = cut.failures.renumbering.apply(events);
+    let mut past = Past::of(&events, cut.places);
+    past.renumbering = cut.failures.renumbering;
+    let late = late::release(late, &mut past, &execution);
     // Now the inbox is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
     map::load::<Activity>(context.tables, key)?;
 
@@ -151,6 +147,12 @@ fn rewind(
         request_fingerprint: instance.request_fingerprint,
     };
 
+    let may_lack_inputs = instance.dialect.is_written_by_clients();
+    waiting::for_running_activities(context, key, &old_execution, &events, &mut past)?;
+    if may_lack_inputs && (options.reopen || context.has(Feature::RewindRepeatsNothing)) {
+        past.remove_activities_without_input(&events);
+    }
+
     context.tables.remove_history(key, &old_execution, sealed);
     let kept = past.kept(&events, |at, scheduled_start| {
         // Only the first generation has a scheduled start.
@@ -166,9 +168,8 @@ fn rewind(
 
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     instance.inbox.head.extend(late);
-    waiting::for_activities(context, key, &old_execution, &events, &mut past)?;
+    waiting::for_activities(context, key, &events, &mut past)?;
     waiting::for_timers(context, key, &past)?;
-    let undo = extent.in_children();
     waiting::for_children(
         context,
         key,
@@ -176,7 +177,7 @@ fn rewind(
         &events,
         &past,
         reason.as_ref(),
-        undo,
+        (options, undo),
     )?;
     let sections = std::mem::take(&mut past.sections);
     let is_inside = !sections.is_empty();
@@ -189,6 +190,32 @@ fn rewind(
         .push(Effect::StatusChanged { key: key.clone() });
     context.offer_turn(key)?;
     Ok(Reply::Done)
+}
+
+/// Clears the inbox of an instance that is being rewound, and starts its handover. Returns the messages that the inbox had kept.
+fn take_leftovers(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    events: &[Bytes],
+    cut: &Cut,
+    options: &RewindOptions,
+) -> Result<Vec<InboxMessage>, TableFault> {
+    let late_events = match options.from.as_ref().is_some_and(|it| it.drop_events) {
+        true => late::Events::Drop,
+        false => late::Events::Keep,
+    };
+    let (late, _) = late::take(context, key, late_events)?;
+    let instance = context.tables.instance_mut(key)?.expect("being rewound");
+    instance.late_events = LateEvents::default();
+    instance.edit_handover(|handover| {
+        handover.unchecked_calls.clear();
+        // Actions that are left from an earlier rewind came after every step in the history.
+        if options.from.is_some() {
+            handover.withdrawn.clear();
+        }
+    });
+    withdrawn::remember(instance, cut.withdrawn.iter().map(|it| &events[*it]), &late);
+    Ok(late)
 }
 
 fn unframed(key: &InstanceKey, history: Vec<Bytes>) -> Result<Vec<Bytes>, TableFault> {

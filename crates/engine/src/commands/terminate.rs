@@ -135,6 +135,17 @@ pub(crate) fn end_overdue(
     Ok(Reply::Done)
 }
 
+/// Ends an instance at once if a termination waits in its inbox.
+pub(crate) fn end_if_waiting(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+) -> Result<(), TableFault> {
+    match waiting(context, key)? {
+        Some((event, request)) => end_now(context, key, Some(event), &request),
+        None => Ok(()),
+    }
+}
+
 /// Returns the termination in the inbox, if there is one.
 fn waiting(
     context: &mut Context<'_>,

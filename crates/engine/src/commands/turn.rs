@@ -6,6 +6,7 @@ use longhaul_types::{ExecutionId, Feature, limits};
 
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
+use super::rewind::withdrawn;
 use super::{blobs, locks, removed, terminate, timers};
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
 use crate::early::Digest;
@@ -42,7 +43,7 @@ pub(crate) fn complete(
     mut turn: CompleteTurn,
 ) -> Result<Reply, TableFault> {
     let real = context.real;
-    let key = turn.key;
+    let key = turn.key.clone();
     let Some(instance) = context.tables.instance_mut(&key)? else {
         return Ok(Reply::Stale);
     };
@@ -60,6 +61,7 @@ pub(crate) fn complete(
     let (before, custom_status) = (instance.status, instance.custom_status.clone());
     let consumed: Vec<InboxMessage> =
         queue::take_front(context.tables, &key, turn.consumed as usize)?;
+    let repeated = withdrawn::take_repeated(context, &key, &mut turn)?;
     let has_continued = turn
         .computed
         .as_ref()
@@ -79,11 +81,11 @@ pub(crate) fn complete(
             instance.answered = 0;
             set_custom_status(instance, turn.custom_status);
             let events = 1 + u64::from(turn.consumed) + u64::from(turn.fact_count);
-            let episode = episode(&turn.facts, turn.started_at, &consumed);
+            let episode = episode(&repeated.history, turn.started_at, &consumed);
             (episode, events, turn.execution)
         }
         Some(computed) => {
-            let episode = turn.facts.slice(..computed.history_bytes as usize);
+            let episode = repeated.history;
             let execution = take_over(
                 context,
                 &key,
@@ -135,6 +137,7 @@ pub(crate) fn complete(
     if turn.ending.is_none() {
         make_timers(context, &key, &execution, turn.timers)?;
     }
+    withdrawn::take_over(context, &key, repeated.actions)?;
     send(context, &key, turn.messages)?;
     terminate::pass_to_children(context, &key)?;
     match turn.ending {
@@ -496,6 +499,7 @@ fn renew(
     instance.input = input;
     instance.history = History::default();
     instance.rewound = false;
+    instance.handover = None;
     instance.trace = None;
     context.tables.remove_history(key, &old_execution, sealed);
     Ok(())

@@ -4,6 +4,7 @@
 //! ```text
 //!   op, op@<time>   {"op", "input", "signal", "id", "parent", "parentExecution", "due", "lockset"}
 //!   release         {"parent", "id"}
+//!   <id>            {"result", "exceptionType"}, in reply
 //! ```
 //!
 //! Source: `Entities/EventFormat` of the framework.
@@ -77,4 +78,14 @@ pub fn to_entity(name: &str, input: &[u8]) -> Option<serde_json::Result<ToEntity
     }
     let asks = name == "op" || name.starts_with("op@");
     asks.then(|| serde_json::from_slice(input).map(ToEntity::Asked))
+}
+
+/// Returns whether an entity's reply reports a failure.
+pub(crate) fn is_failure(reply: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Reply {
+        #[serde(rename = "exceptionType")]
+        exception_type: Option<String>,
+    }
+    serde_json::from_slice::<Reply>(reply).is_ok_and(|it| it.exception_type.is_some())
 }

@@ -180,6 +180,28 @@ pub(crate) fn open_suspensions(events: &[Bytes]) -> impl Iterator<Item = usize> 
     since_resumed.filter_map(|(index, kind)| (kind == SUSPENDED).then_some(index))
 }
 
+/// Returns whether an event is an ExecutionTerminated.
+pub(crate) fn is_termination(event: &[u8]) -> bool {
+    kind_of(event) == 5
+}
+
+/// Returns the encoded `TaskFailureDetails` in an ExecutionCompleted event.
+pub(crate) fn final_failure(event: &[u8]) -> Option<&[u8]> {
+    content(content(event, 4)?, 3)
+}
+
+/// Returns the input of an EventRaised event.
+pub(crate) fn raised_input(event: &[u8]) -> Option<&[u8]> {
+    wrapped(content(event, 17)?, 2)
+}
+
+/// Returns the input and the scheduled time of an EntityOperationSignaled event.
+pub(crate) fn signal_details(event: &Bytes) -> (Option<Bytes>, Option<Timestamp>) {
+    let body = content(event, 23).unwrap_or_default();
+    let input = wrapped(body, 4).map(|it| event.slice_ref(it));
+    (input, content(body, 3).map(timestamp))
+}
+
 /// Returns the fields that belong to an event's kind.
 pub(super) fn body_of(event: &[u8]) -> Option<&[u8]> {
     content(event, kind_of(event))

@@ -97,9 +97,15 @@ async fn add(
             Right::Manage,
             "suspending, resuming or terminating an instance",
         )?;
-        if matches!(steer, Command::Rewind { .. }) {
-            rewind_instance::check_children(service, &key, None).await?;
-        }
+        let steer = match steer {
+            Command::Rewind {
+                execution, reason, ..
+            } => {
+                rewind_instance::command(service, &key, execution, reason, Default::default())
+                    .await?
+            }
+            other => other,
+        };
         return propose(service, &key, audit.name_caller(steer), Repeat::Doubles).await;
     }
     rights.need(Right::Start, "raising an event")?;

@@ -1,10 +1,12 @@
 //! RewindInstance: removes the failures of a failed instance, so that it continues.
 
-use longhaul_engine::command::Undo;
+use bytes::Bytes;
+use longhaul_engine::rewind::{FromStep, RewindOptions};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_types::{Feature, NeedsUpgrade};
+use longhaul_routing::RewindRefusal;
+use longhaul_types::{ExecutionId, Feature, NeedsUpgrade};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -31,25 +33,15 @@ pub(super) async fn call(
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let execution = service.fresh_id();
     let reason = from_proto::rewind_reason(request, &service.limits_in(hub))?;
-    let rewind = match from.clone() {
-        None => Command::Rewind {
-            key: key.clone(),
-            execution,
-            reason,
-            undo: Undo::UnhandledFailures,
-        },
-        Some(step) => {
-            let known = dependencies.router.require(Feature::RewindFromStep);
-            known.map_err(|refusal| Status::failed_precondition(refusal.to_string()))?;
-            Command::RewindFrom {
-                key: key.clone(),
-                execution,
-                reason,
-                step,
-            }
-        }
-    };
-    check_children(service, &key, from.as_deref()).await?;
+    let options = from.clone().map(FromStep::first).map(RewindOptions::from);
+    let rewind = command(
+        service,
+        &key,
+        execution,
+        reason,
+        options.unwrap_or_default(),
+    )
+    .await?;
     let reply = dependencies
         .router
         .client(&key)
@@ -67,22 +59,28 @@ pub(super) async fn call(
     Ok(RewindInstanceResponse {})
 }
 
-/// Refuses a rewind that would repeat the steps of a child only because the cluster is not upgraded yet.
-pub(crate) async fn check_children(
+/// Returns the command for a rewind, unless the cluster cannot make it yet.
+pub(crate) async fn command(
     service: &TaskHubService,
     key: &InstanceKey,
-    from: Option<&str>,
-) -> Result<(), Status> {
+    execution: ExecutionId,
+    reason: Option<Bytes>,
+    options: RewindOptions,
+) -> Result<Command, Status> {
     let router = &service.dependencies.router;
-    let lost = router.child_lost_before_upgrade(key, from).await;
-    match lost.map_err(|error| status::of_read_error(&error))? {
-        None => Ok(()),
-        Some(child) => Err(Status::failed_precondition(format!(
-            "sub-orchestration '{child}' would start again from its beginning, and repeat steps that have succeeded, because \
-             {}; or purge the sub-orchestration to let it start again",
-            NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
-        ))),
-    }
+    let command = router.rewind_command(key, execution, reason, options).await;
+    let command = command.map_err(|error| status::of_read_error(&error))?;
+    command.map_err(|refusal| {
+        Status::failed_precondition(match refusal {
+            RewindRefusal::NeedsUpgrade(refusal) => refusal.to_string(),
+            RewindRefusal::ChildNeedsUpgrade(child) => format!(
+                "sub-orchestration '{child}' would start again from its beginning, and repeat steps that have succeeded, because \
+                 {}; or purge the sub-orchestration to let it start again",
+                NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
+            ),
+            _ => format!("instance '{}' cannot be reopened", key.id),
+        })
+    })
 }
 
 /// Returns the step from which the caller wants to rewind.

@@ -1,15 +1,10 @@
 //! Routes that explain runs: their steps, what a rewind would do, and how two runs differ.
 
-use std::collections::HashMap;
-
 use axum::extract::{Path, State};
-use bytes::Bytes;
-use longhaul_engine::cause::Cause;
-use longhaul_engine::history::read::{Stored, failure_of, read as read_event};
-use longhaul_engine::{ChildFate, Restart};
+use longhaul_engine::rewind::{self, ChildFate, FromStep, Restart, WorkKind};
 use longhaul_http_types::{Comparison, RewindPlan, RewoundActivity, RewoundChild, Steps};
-use longhaul_routing::{Descendant, RepeatedActivity};
-use longhaul_types::InstanceId;
+use longhaul_routing::{Descendant, RewindPreview};
+use longhaul_types::{InstanceId, Timestamp};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -68,42 +63,51 @@ pub(super) async fn rewind_plan(
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let view = view(&dashboard, &hub, &key).await?;
     allowed_actions::check(&allowed_actions::of(render::status(view.status)).rewind)?;
-    let (_permit, history) = read(&dashboard, &hub, &key).await?;
-    let events: Vec<Bytes> = history::encoded(history.runs).collect();
+    let (_permit, _) = read(&dashboard, &hub, &key).await?;
     let router = dashboard.router();
-    let inspection = router.client(&key).inspect(&key).await?;
-    let late = inspection.map(|it| (it.late_activities, it.late_events));
-    let (late, late_events) = late.unwrap_or_default();
-    let plan = router.plan_rewind(&events, from.as_deref(), &late);
-    let plan = plan.ok_or_else(|| {
+    let options = from
+        .map(|it| FromStep::first(it).into())
+        .unwrap_or_default();
+    let preview = router
+        .preview_rewind(&key, &options, Timestamp::EPOCH)
+        .await?;
+    let RewindPreview {
+        subject,
+        plan,
+        descendants,
+        ..
+    } = preview.map_err(|_| {
         Refusal::invalid(
             "the instance has not called an activity or sub-orchestration with this name",
         )
         .about("from")
         .hint("a plan without a step lists the names")
     })?;
-    let mut failures = failures(&events);
-    let descendants = router
-        .rewound_descendants(&key, plan.children.clone())
-        .await?;
-    let activities = RepeatedActivity::all(&key.id, &events, &plan).chain(descendants.activities);
+    let late_events = subject.late_events;
+    let own = plan
+        .repeats
+        .iter()
+        .filter(|it| it.kind == WorkKind::Activity);
+    let activity_count = own.clone().count() + descendants.activity_count;
+    let activities = own
+        .map(|it| (key.id.clone(), it.clone()))
+        .chain(descendants.repeats);
     let activities: Vec<_> = activities
+        .filter(|(_, it)| it.kind == WorkKind::Activity)
         .take(PLANNED_MAX)
-        .map(|it| RewoundActivity {
+        .map(|(instance, it)| RewoundActivity {
             task_id: it.task_id,
             name: it.name.to_string(),
             version: it.version.as_deref().map(str::to_owned),
             failure: it.failure.map(|it| it.in_short()),
-            instance_id: (it.instance != key.id).then(|| it.instance.as_str().to_owned()),
+            instance_id: (instance != key.id).then(|| instance.as_str().to_owned()),
         })
         .collect();
-    let activity_count = plan.activities.len() + descendants.activity_count;
     let gives_result = |it: &&Descendant| it.fate == ChildFate::GivesResult;
     let kept = plan.kept + descendants.kept + descendants.found.iter().filter(gives_result).count();
     let found = descendants.found.into_iter();
-    let mut sub_orchestrations: Vec<_> = found
-        .filter_map(|it| running_again(it, &key.id, &mut failures))
-        .collect();
+    let mut sub_orchestrations: Vec<_> =
+        found.filter_map(|it| running_again(it, &key.id)).collect();
     sub_orchestrations.sort_by_key(|it| it.starts_again.is_none());
     let all = activity_count + sub_orchestrations.len();
     sub_orchestrations.truncate(PLANNED_MAX);
@@ -114,11 +118,11 @@ pub(super) async fn rewind_plan(
         activities,
         sub_orchestrations,
         kept: kept as u64,
-        steps: plan
-            .steps
+        steps: rewind::steps(&subject.events)
             .iter()
+            .filter(|it| it.call.get() == 1 && it.kind != WorkKind::EntityCall)
             .take(PLANNED_MAX)
-            .map(ToString::to_string)
+            .map(|it| it.name.to_string())
             .collect(),
         more: (more > 0).then_some(more as u64),
         unchecked: (descendants.unchecked > 0).then_some(descendants.unchecked as u64),
@@ -130,12 +134,8 @@ pub(super) async fn rewind_plan(
     })
 }
 
-/// Describes a child of `root` that runs again, or a deeper one that starts again. `failures` are those of `root`.
-fn running_again(
-    descendant: Descendant,
-    root: &InstanceId,
-    failures: &mut HashMap<i32, String>,
-) -> Option<RewoundChild> {
+/// Describes a child of `root` that runs again, or a deeper one that starts again.
+fn running_again(descendant: Descendant, root: &InstanceId) -> Option<RewoundChild> {
     let Descendant {
         parent,
         child,
@@ -159,6 +159,7 @@ fn running_again(
             Some("another instance has its ID, so the call fails unless that one ends first")
         }
         ChildFate::Rewound
+        | ChildFate::Reopened
         | ChildFate::Continues
         | ChildFate::GivesResult
         | ChildFate::GivesFailure => return None,
@@ -168,18 +169,9 @@ fn running_again(
         name: child.name.to_string(),
         instance_id: child.instance.as_str().to_owned(),
         parent_id: (!is_direct).then(|| parent.as_str().to_owned()),
-        failure: is_direct.then(|| failures.remove(&child.task_id)).flatten(),
+        failure: child.failure.filter(|_| is_direct).map(|it| it.in_short()),
         starts_again: starts_again.map(str::to_owned),
     })
-}
-
-/// Returns the last failures of sub-orchestrations, by action id.
-fn failures(events: &[Bytes]) -> HashMap<i32, String> {
-    let failed = events.iter().filter_map(|event| match read_event(event) {
-        Stored::ChildFailed(id) => Some((id, Cause::of(&failure_of(event)?)?.in_short())),
-        _ => None,
-    });
-    failed.collect()
 }
 
 /// Compares the steps of two instances, to show where a slow or failed run differs from another one.

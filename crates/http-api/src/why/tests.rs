@@ -64,7 +64,7 @@ fn running() -> Inspection {
         awaited: Vec::new(),
         more: 0,
         is_sealed: false,
-        late_activities: Vec::new(),
+        leftovers: Default::default(),
         late_events: Default::default(),
         blocked: Vec::new(),
     }

@@ -5,6 +5,7 @@
 //! depends on the content differs.
 
 use longhaul_dispatch::CommandTarget;
+use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Effect, Outcome, Reply, TableFault, Tables};
 use longhaul_types::Timestamp;
@@ -85,6 +86,15 @@ fn reply_numbers(reply: &Reply) -> [u64; 3] {
         Reply::Purged { count, live } => [9, u64::from(*count), u64::from(*live)],
         Reply::Received { through } => [10, *through, 0],
         Reply::Moved => [11, 0, 0],
+        Reply::NotRewound(obstacle) => match *obstacle {
+            Obstacle::NotFailed(status) => [12, 1, status as u64],
+            Obstacle::Open(status) => [12, 2, status as u64],
+            Obstacle::NeedsStep => [12, 3, 0],
+            Obstacle::NeverRan => [12, 4, 0],
+            Obstacle::NoSuchStep => [12, 5, 0],
+            Obstacle::NoSuchCall { calls } => [12, 6, calls.into()],
+            Obstacle::ExecutionChanged => [12, 7, 0],
+        },
     }
 }
 

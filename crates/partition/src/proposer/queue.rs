@@ -178,7 +178,7 @@ fn weight(command: &Command) -> usize {
         Command::Send(message) => message_weight(message),
         Command::Deliver { messages, .. } => messages.iter().map(message_weight).sum(),
         Command::Rewind { reason, .. }
-        | Command::RewindFrom { reason, .. }
+        | Command::RewindWith { reason, .. }
         | Command::ForceTerminate { reason, .. } => reason.as_ref().map_or(0, Bytes::len),
         Command::SignalEntity { event, .. } => event.len(),
         Command::CompleteBatch(batch) => {
@@ -225,6 +225,9 @@ fn message_weight(message: &Message) -> usize {
         MessageBody::Rewind(child) => creation_weight(&child.creation),
         MessageBody::Operation { operation, .. } => operation.event.len(),
         MessageBody::Answer { event, .. } => event.len(),
+        MessageBody::CheckCall(call) | MessageBody::CallChecked { call, .. } => {
+            call.operation.event.len()
+        }
         MessageBody::Lock(_) | MessageBody::Unlock { .. } | MessageBody::LockGranted(_) => 0,
     };
     REST + payload

@@ -1,8 +1,10 @@
 //! Proposes commands.
 
+use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::{Command, Reply, Status, split};
 use longhaul_partition::purge_targets;
 use longhaul_proto::routing::v1 as wire;
+use longhaul_proto::routing::v1::reply::not_rewound::Obstacle as ObstacleBody;
 use longhaul_storage::records;
 use longhaul_types::HashRange;
 use wire::reply::{self as p, Reply as ReplyBody};
@@ -104,6 +106,17 @@ fn reply_to_wire(reply: &Reply) -> wire::Reply {
         Reply::Stale => ReplyBody::Stale(nothing),
         Reply::NotEnded(status) => ReplyBody::NotEnded(number(status)),
         Reply::NotFailed(status) => ReplyBody::NotFailed(number(status)),
+        Reply::NotRewound(obstacle) => ReplyBody::NotRewound(p::NotRewound {
+            obstacle: Some(match *obstacle {
+                Obstacle::NotFailed(status) => ObstacleBody::NotFailed(number(&status)),
+                Obstacle::Open(status) => ObstacleBody::Open(number(&status)),
+                Obstacle::NeedsStep => ObstacleBody::NeedsStep(nothing),
+                Obstacle::NeverRan => ObstacleBody::NeverRan(nothing),
+                Obstacle::NoSuchStep => ObstacleBody::NoSuchStep(nothing),
+                Obstacle::NoSuchCall { calls } => ObstacleBody::NoSuchCall(calls),
+                Obstacle::ExecutionChanged => ObstacleBody::ExecutionChanged(nothing),
+            }),
+        }),
         // Partitions return `Moved` as an error.
         Reply::Refused | Reply::Moved => ReplyBody::Refused(nothing),
         Reply::Purged { count, live } => ReplyBody::Purged(p::Purged {
@@ -128,6 +141,15 @@ fn reply(reply: wire::Reply) -> Result<Reply, Malformed> {
         ReplyBody::Stale(_) => Reply::Stale,
         ReplyBody::NotEnded(number) => Reply::NotEnded(status(number)?),
         ReplyBody::NotFailed(number) => Reply::NotFailed(status(number)?),
+        ReplyBody::NotRewound(it) => Reply::NotRewound(match required(it.obstacle, "obstacle")? {
+            ObstacleBody::NotFailed(number) => Obstacle::NotFailed(status(number)?),
+            ObstacleBody::Open(number) => Obstacle::Open(status(number)?),
+            ObstacleBody::NeedsStep(_) => Obstacle::NeedsStep,
+            ObstacleBody::NeverRan(_) => Obstacle::NeverRan,
+            ObstacleBody::NoSuchStep(_) => Obstacle::NoSuchStep,
+            ObstacleBody::NoSuchCall(calls) => Obstacle::NoSuchCall { calls },
+            ObstacleBody::ExecutionChanged(_) => Obstacle::ExecutionChanged,
+        }),
         ReplyBody::Refused(_) => Reply::Refused,
         ReplyBody::Purged(purged) => Reply::Purged {
             count: purged.count,

@@ -4,6 +4,7 @@ use longhaul_dispatch::{
     Blocked, BlockedWork, ItemLocation, ItemStatus, MismatchHold, StreamAddress, WorkKind,
 };
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
+use longhaul_engine::rewind::Leftovers;
 use longhaul_partition::{Awaited, Inspection, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{
@@ -22,7 +23,7 @@ use super::values::{
 use super::{Malformed, limiter};
 
 pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
-    let record = inspection.record;
+    let (record, leftovers) = (inspection.record, inspection.leftovers);
     wire::Inspection {
         at: Some(timestamp_to_wire(inspection.at)),
         name: text_to_wire(&record.name),
@@ -47,7 +48,10 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
             .collect(),
         more: inspection.more,
         sealed: inspection.is_sealed,
-        late_activities: inspection.late_activities,
+        late_activities: leftovers.late_activities,
+        late_calls: Vec::from_iter(leftovers.late_calls.iter().map(|it| text_to_wire(it))),
+        running_activities: leftovers.running_activities,
+        never_ran: leftovers.never_ran,
         late_events: late_events_to_wire(inspection.late_events),
         blocked: inspection.blocked.iter().map(blocked_to_wire).collect(),
         execution_id: record.execution.as_ref().map(execution_to_wire),
@@ -75,6 +79,10 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
             .map(execution)
             .transpose()?,
     };
+    let late_calls = inspection
+        .late_calls
+        .iter()
+        .map(|it| shared(it, "request id"));
     let awaited = inspection.awaited.into_iter().map(awaited);
     Ok(Inspection {
         at: timestamp(inspection.at)?,
@@ -85,7 +93,12 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         awaited: awaited.collect::<Result<_, _>>()?,
         more: inspection.more,
         is_sealed: inspection.sealed,
-        late_activities: inspection.late_activities,
+        leftovers: Leftovers {
+            late_activities: inspection.late_activities,
+            late_calls: late_calls.collect::<Result<_, _>>()?,
+            running_activities: inspection.running_activities,
+            never_ran: inspection.never_ran,
+        },
         late_events: late_events_from_wire(inspection.late_events),
         blocked: inspection.blocked.iter().filter_map(blocked).collect(),
     })

@@ -11,6 +11,7 @@ use longhaul_dispatch::Load;
 use longhaul_engine::query::{
     EndedFilter, EntityQuery, EntityView, InstanceFilter, Span, StatusSet, TimePosition,
 };
+use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::search::{Direction, SearchPage};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, RequestId, Status};
 use longhaul_partition::{ComputedOutcome, NeededBlobs, WaitFor};
@@ -162,6 +163,18 @@ fn any_entity() -> impl Strategy<Value = EntityView> {
     })
 }
 
+fn any_obstacle() -> impl Strategy<Value = Obstacle> {
+    prop_oneof![
+        any_status().prop_map(Obstacle::NotFailed),
+        any_status().prop_map(Obstacle::Open),
+        Just(Obstacle::NeedsStep),
+        Just(Obstacle::NeverRan),
+        Just(Obstacle::NoSuchStep),
+        any::<u32>().prop_map(|calls| Obstacle::NoSuchCall { calls }),
+        Just(Obstacle::ExecutionChanged),
+    ]
+}
+
 fn any_reply() -> impl Strategy<Value = Reply> {
     prop_oneof![
         Just(Reply::Done),
@@ -171,6 +184,7 @@ fn any_reply() -> impl Strategy<Value = Reply> {
         Just(Reply::Stale),
         any_status().prop_map(Reply::NotEnded),
         any_status().prop_map(Reply::NotFailed),
+        any_obstacle().prop_map(Reply::NotRewound),
         Just(Reply::Refused),
         (any::<u32>(), any::<u32>()).prop_map(|(count, live)| Reply::Purged { count, live }),
         any::<u64>().prop_map(|through| Reply::Received { through }),

@@ -20,7 +20,7 @@ use super::values::{
     execution, execution_to_wire, key, key_to_wire, optional_timestamp, partition_id, required,
     status, text, text_to_wire, timestamp, timestamp_to_wire,
 };
-use super::{Corrupt, blobs, creation, entity, envelope, message, partition, turn};
+use super::{Corrupt, blobs, creation, entity, envelope, message, partition, rewinding, turn};
 
 /// The number of the field [`wire::Batch::commands`].
 const COMMANDS_FIELD: u32 = 4;
@@ -131,17 +131,12 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
                 Undo::UnhandledFailures => Body::RewindUnhandled(rewind),
             }
         }
-        Command::RewindFrom {
+        Command::RewindWith {
             key,
             execution,
             reason,
-            step,
-        } => Body::RewindFrom(c::RewindFrom {
-            key: Some(key_to_wire(key)),
-            execution_id: execution_to_wire(execution),
-            reason: reason.clone(),
-            step: step.clone(),
-        }),
+            options,
+        } => rewinding::command_to_wire(key, execution, reason.clone(), options),
         Command::Restart {
             key,
             execution,
@@ -282,12 +277,8 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
         },
         Body::Rewind(rewind) => self::rewind(rewind, Undo::EveryFailure)?,
         Body::RewindUnhandled(rewind) => self::rewind(rewind, Undo::UnhandledFailures)?,
-        Body::RewindFrom(rewind) => Command::RewindFrom {
-            key: key(rewind.key)?,
-            execution: execution(&rewind.execution_id)?,
-            reason: rewind.reason,
-            step: rewind.step,
-        },
+        Body::RewindFrom(rewind) => rewinding::from_step(rewind)?,
+        Body::RewindWith(rewind) => rewinding::with_options(rewind)?,
         Body::Restart(restart) => Command::Restart {
             key: key(restart.key)?,
             execution: execution(&restart.execution_id)?,

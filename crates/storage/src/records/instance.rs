@@ -8,6 +8,7 @@ use longhaul_engine::instance::{Activity, Child, Hold, Instance, LateEvents, Sec
 use longhaul_engine::lists::Map;
 use longhaul_proto::storage::v1 as wire;
 
+use super::rewinding::{handover, handover_to_wire};
 use super::rewinds::{rewinds_from_wire, rewinds_to_wire};
 use super::values::{
     dialect, dialect_to_wire, execution, execution_to_wire, inbox, inbox_message_to_wire,
@@ -79,6 +80,7 @@ fn to_wire(instance: &Instance) -> wire::Instance {
         kicked: instance.replay_pending,
         answered: instance.answered,
         dialect: dialect_to_wire(instance.dialect).into(),
+        handover: instance.handover.as_deref().map(handover_to_wire),
         spilled_inbox: list::spilled_to_wire(&instance.inbox),
         spilled_activities: instance.activities.spilled,
         spilled_timers: instance.timers.spilled,
@@ -151,6 +153,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         late_events: late_events_from_wire(instance.late_events),
         answered: instance.answered,
         dialect: dialect(instance.dialect)?,
+        handover: instance.handover.map(handover).transpose()?,
     })
 }
 

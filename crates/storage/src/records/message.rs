@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes};
 use longhaul_engine::command::Undo;
-use longhaul_engine::message::{ChildEnd, Message, MessageBody, RewindChild};
+use longhaul_engine::message::{CheckedCall, ChildEnd, Message, MessageBody, RewindChild};
 use longhaul_proto::storage::v1 as wire;
 use wire::message as m;
 use wire::message::child_ended::End;
@@ -68,6 +68,7 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
                 creation: Some(creation::to_wire(&child.creation)),
                 failed: child.failed,
                 previous_task_id: child.previous_task_id,
+                reopen: child.reopen,
                 previous_execution_id: execution_to_wire(&child.previous),
             };
             match child.undo {
@@ -94,6 +95,11 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
             encoded_event: event.clone(),
         }),
         MessageBody::LockGranted(section) => Body::LockGranted(entity::section_to_wire(section)),
+        MessageBody::CheckCall(call) => Body::CheckCall(call_to_wire(call)),
+        MessageBody::CallChecked { call, is_pending } => Body::CallChecked(m::CallChecked {
+            call: Some(call_to_wire(call)),
+            pending: *is_pending,
+        }),
     };
     wire::Message {
         target: Some(key_to_wire(&message.target)),
@@ -136,6 +142,11 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
             event: answer.encoded_event,
         },
         Body::LockGranted(section) => MessageBody::LockGranted(entity::section(section)?),
+        Body::CheckCall(checked) => MessageBody::CheckCall(call(checked)?),
+        Body::CallChecked(reply) => MessageBody::CallChecked {
+            call: call(required(reply.call, "call")?)?,
+            is_pending: reply.pending,
+        },
     };
     Ok(Message {
         target: key(message.target)?,
@@ -153,7 +164,24 @@ fn rewind(child: m::RewindChild, undo: Undo) -> Result<MessageBody, Corrupt> {
         previous_task_id: child.previous_task_id,
         failed: child.failed,
         undo,
+        reopen: child.reopen,
     })))
+}
+
+fn call_to_wire(call: &CheckedCall) -> m::CheckedCall {
+    m::CheckedCall {
+        entity_id: instance_id_to_wire(&call.entity),
+        operation: Some(entity::operation_to_wire(&call.operation)),
+        due: call.due.map(timestamp_to_wire),
+    }
+}
+
+fn call(call: m::CheckedCall) -> Result<Box<CheckedCall>, Corrupt> {
+    Ok(Box::new(CheckedCall {
+        entity: instance_id(&call.entity_id)?,
+        operation: entity::operation(required(call.operation, "operation")?)?,
+        due: optional_timestamp(call.due, "due")?,
+    }))
 }
 
 fn child_of(child: ChildOf) -> Result<ChildName, Corrupt> {

@@ -18,11 +18,13 @@ use longhaul_engine::entity::{
 };
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
-    Activity, Child, Dialect, Hold, InboxKind, InboxMessage, Instance, ParentLink, SectionLocks,
-    Status, Tags, Timer,
+    Activity, Child, Dialect, Handover, Hold, InboxKind, InboxMessage, Instance, ParentLink,
+    ResultKey, SectionLocks, Status, Tags, Timer, Withdrawn,
 };
 use longhaul_engine::key::InstanceKey;
-use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody, RewindChild};
+use longhaul_engine::message::{
+    CheckedCall, ChildEnd, Creation, Message, MessageBody, RewindChild,
+};
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::tables::PartitionState;
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
@@ -183,6 +185,7 @@ pub(crate) fn instance() -> Instance {
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),
+        handover: None,
         answered: 0,
         dialect: Dialect::Portable,
     }
@@ -250,6 +253,28 @@ pub(crate) fn instance_with_rewinds() -> Instance {
     }
 }
 
+/// Returns a rewound instance that has yet to take over work.
+pub(crate) fn instance_with_handover() -> Instance {
+    let withdrawn = |awaits, result| Withdrawn {
+        execution: execution(2),
+        awaits,
+        event: event("action"),
+        result,
+    };
+    let handover = Handover {
+        unchecked_calls: ["a".into(), "b".into()].into(),
+        withdrawn: vec![
+            withdrawn(Some(ResultKey::Activity(0)), Some(event("TaskCompleted"))),
+            withdrawn(Some(ResultKey::Call("c".into())), None),
+            withdrawn(None, None),
+        ],
+    };
+    Instance {
+        handover: Some(Box::new(handover)),
+        ..plain_instance()
+    }
+}
+
 /// Returns a failed instance that has kept and dropped events.
 pub(crate) fn instance_with_late_events() -> Instance {
     Instance {
@@ -297,6 +322,7 @@ pub(crate) fn plain_instance() -> Instance {
         rewound: false,
         replay_pending: false,
         late_events: Default::default(),
+        handover: None,
         answered: 0,
         dialect: Dialect::Portable,
     }
@@ -482,7 +508,16 @@ fn rewind_child(undo: Undo) -> RewindChild {
         previous_task_id: None,
         failed: true,
         undo,
+        reopen: false,
     }
+}
+
+fn checked_call() -> Box<CheckedCall> {
+    Box::new(CheckedCall {
+        entity: InstanceId::trusted("@account@a"),
+        operation: operation(caller()),
+        due: Some(at(600)),
+    })
 }
 
 fn message(body: MessageBody) -> Message {
@@ -551,6 +586,21 @@ pub(crate) fn messages() -> Vec<(&'static str, Message)> {
             },
         ),
         ("message-lock-granted", MessageBody::LockGranted(section())),
+        (
+            "message-rewind-reopen",
+            MessageBody::Rewind(Box::new(RewindChild {
+                reopen: true,
+                ..rewind_child(Undo::UnhandledFailures)
+            })),
+        ),
+        ("message-check-call", MessageBody::CheckCall(checked_call())),
+        (
+            "message-call-checked",
+            MessageBody::CallChecked {
+                call: checked_call(),
+                is_pending: true,
+            },
+        ),
     ];
     bodies
         .into_iter()

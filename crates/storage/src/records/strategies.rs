@@ -16,13 +16,15 @@ use longhaul_engine::entity::{
 };
 use longhaul_engine::history::History;
 use longhaul_engine::instance::{
-    Activity, Child, Dialect, Hold, InboxKind, InboxMessage, Instance, ParentLink, SectionLocks,
-    Status, Tags, Timer,
+    Activity, Child, Dialect, Handover, Hold, InboxKind, InboxMessage, Instance, ParentLink,
+    ResultKey, SectionLocks, Status, Tags, Timer, Withdrawn,
 };
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::lists::queue::{Counts, Spilled};
 use longhaul_engine::lists::{Map, Queue};
-use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody, RewindChild};
+use longhaul_engine::message::{
+    CheckedCall, ChildEnd, Creation, Message, MessageBody, RewindChild,
+};
 use longhaul_engine::removed::{RewindRecord, Rewinds};
 use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::seal::Seal;
@@ -262,7 +264,7 @@ prop_compose! {
         activities in map_of(any_activity()),
         timers in map_of(any_timer()),
         children in map_of(any_child()),
-        locks in btree_map(any_text(), any_locks(), 0..3),
+        (locks, handover) in (btree_map(any_text(), any_locks(), 0..3), option::of(any_handover())),
         (history, rewinds, rewound, replay_pending) in
             (any_history(), option::of(any_rewinds()), any::<bool>(), any::<bool>()),
         (answered, dialect, (kept, bytes, dropped)) in (any::<u64>(), any_dialect(), any::<(u64, u64, u64)>()),
@@ -272,7 +274,7 @@ prop_compose! {
             completed_at, scheduled_start, turn_started_at, input, output, failure, custom_status,
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
             inbox, activities, timers, children, locks, history, rewinds, rewound, replay_pending,
-            answered, dialect,
+            answered, dialect, handover,
             late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }
     }
@@ -369,19 +371,55 @@ fn any_rewind_child() -> impl Strategy<Value = RewindChild> {
     let rest = (
         any_execution(),
         any::<Option<i32>>(),
-        any::<bool>(),
+        any::<(bool, bool)>(),
         any_undo(),
     );
     (payload(), any_creation(), rest).prop_map(
-        |(reason, creation, (previous, previous_task_id, failed, undo))| RewindChild {
+        |(reason, creation, (previous, previous_task_id, (failed, reopen), undo))| RewindChild {
             reason,
             creation,
             previous,
             previous_task_id,
             failed,
             undo,
+            reopen,
         },
     )
+}
+
+fn any_checked_call() -> impl Strategy<Value = Box<CheckedCall>> {
+    let parts = (
+        any_instance_id(),
+        any_operation(),
+        option::of(any_timestamp()),
+    );
+    parts.prop_map(|(entity, operation, due)| {
+        Box::new(CheckedCall {
+            entity,
+            operation,
+            due,
+        })
+    })
+}
+
+fn any_handover() -> impl Strategy<Value = Box<Handover>> {
+    let key = prop_oneof![
+        any::<i32>().prop_map(ResultKey::Activity),
+        any_text().prop_map(ResultKey::Call),
+    ];
+    let withdrawn = (any_execution(), option::of(key), any_bytes(), payload());
+    let withdrawn = withdrawn.prop_map(|(execution, awaits, event, result)| Withdrawn {
+        execution,
+        awaits,
+        event,
+        result,
+    });
+    (vec(any_text(), 0..3), vec(withdrawn, 0..3)).prop_map(|(calls, withdrawn)| {
+        Box::new(Handover {
+            unchecked_calls: calls.into_iter().collect(),
+            withdrawn,
+        })
+    })
 }
 
 fn any_undo() -> impl Strategy<Value = Undo> {
@@ -431,6 +469,10 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         (any_execution(), any_bytes())
             .prop_map(|(execution, event)| MessageBody::Answer { execution, event }),
         any_section().prop_map(MessageBody::LockGranted),
+        (any_checked_call(), any::<Option<bool>>()).prop_map(|(call, reply)| match reply {
+            None => MessageBody::CheckCall(call),
+            Some(is_pending) => MessageBody::CallChecked { call, is_pending },
+        }),
     ];
     (any_instance_key(), body).prop_map(|(target, body)| Message { target, body })
 }

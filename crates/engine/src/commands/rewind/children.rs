@@ -5,7 +5,7 @@
 //! | is the child, and has failed | it is rewound, too |
 //! | is the child, and is live | it reports to the parent's new execution |
 //! | is the child, and has completed, such as after its own rewind | it gives its result, and runs nothing |
-//! | is the child, and was terminated | it reports that if the parent has missed it, and else starts again |
+//! | is the child, and was terminated | if the parent is reopened, it continues; otherwise it reports that if the parent has missed it, and else starts again |
 //! | is another one, or none | the child is started as usual |
 //!
 //! A child is recognised by its link, which names an execution of the parent and an action. The link is out of date if the
@@ -18,13 +18,13 @@ use bytes::Bytes;
 use longhaul_types::{Feature, InstanceId};
 
 use super::super::context::Context;
-use super::super::{create, delivery, ending};
-use super::Extent;
+use super::super::{create, delivery, ending, terminate};
 use crate::FeatureLevel;
 use crate::history::read::{ChildCreated, Stored, failure_of, read};
 use crate::instance::{Instance, ParentLink, Status};
 use crate::key::InstanceKey;
 use crate::message::RewindChild;
+use crate::rewind::RewindOptions;
 use crate::tables::TableFault;
 
 /// The reaction of a child to the rewind of its parent.
@@ -37,10 +37,11 @@ pub(super) enum Reaction {
 }
 
 impl Reaction {
-    /// Returns the reaction of a child with this status. `failed` is [`RewindChild::failed`].
-    pub(super) fn of(status: Status, failed: bool, level: FeatureLevel) -> Self {
+    /// Returns the reaction of a child with this status. `failed` and `reopen` are the fields of [`RewindChild`].
+    pub(super) fn of(status: Status, failed: bool, reopen: bool, level: FeatureLevel) -> Self {
         match status {
             Status::Failed => Self::Rewind,
+            Status::Terminated if reopen => Self::Rewind,
             Status::Pending | Status::Running | Status::Suspended => Self::Continue,
             Status::Completed if level.has(Feature::RewindKeepsCompletedChildren) => {
                 Self::ReportEnd
@@ -57,22 +58,35 @@ impl Reaction {
 pub(crate) fn follow_parent(
     context: &mut Context<'_>,
     key: &InstanceKey,
-    child: RewindChild,
+    mut child: RewindChild,
 ) -> Result<(), TableFault> {
     let level = context.tables.partition().level;
     let parent = child.creation.parent.clone().expect("a child has a parent");
     let Some(existing) = context.tables.instance(key)? else {
         return create::insert(context, key.clone(), child.creation);
     };
+    if !is_meant(existing, &child, &parent, level) {
+        return delivery::start_child(context, key.clone(), child.creation, &parent);
+    }
+    if child.reopen {
+        // The termination that ended the parent may still wait for the child's worker.
+        terminate::end_if_waiting(context, key)?;
+    }
+    let existing = context.tables.instance(key)?.expect("just seen");
     let status = existing.status;
-    let reaction = match is_meant(existing, &child, &parent, level) {
-        true => Reaction::of(status, child.failed, level),
-        false => Reaction::StartAgain,
-    };
-    match reaction {
+    match Reaction::of(status, child.failed, child.reopen, level) {
+        Reaction::Rewind if existing.never_ran() => {
+            // The parent's history may lack the input.
+            child.creation.input.clone_from(&existing.input);
+            delivery::start_child(context, key.clone(), child.creation, &parent)
+        }
         Reaction::Rewind => {
-            let (execution, extent) = (child.creation.execution, Extent::Failures(child.undo));
-            super::rewind(context, key, execution, Some(parent), child.reason, extent).map(drop)
+            let options = RewindOptions {
+                reopen: child.reopen,
+                ..RewindOptions::default()
+            };
+            let (execution, scope) = (child.creation.execution, (&options, child.undo));
+            super::rewind(context, key, execution, Some(parent), child.reason, scope).map(drop)
         }
         Reaction::Continue => {
             context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);

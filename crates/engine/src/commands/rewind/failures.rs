@@ -17,32 +17,35 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_types::{Feature, InstanceId, Timestamp};
 
+use super::blame::{self, Blame, Path};
 use super::renumber::Renumbering;
 use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::history::read::{Stored, read, time_of};
 
-/// The part of a history that a rewind removes.
+/// The failures that a rewind removes from a history.
 #[derive(Debug, Default)]
 pub(super) struct Undone {
     /// Indexes of the events. ExecutionCompleted is not among them, because it is always removed.
     pub(super) places: BTreeSet<usize>,
     pub(super) renumbering: Renumbering,
+    /// The places among them that the last turn has decided.
+    pub(super) last_turn: Vec<usize>,
+    /// Place of the failure that the final error names, whether or not it is removed.
+    pub(super) named: Option<usize>,
+    /// Whether that failure is removed although later decisions, which stay, may be reactions to it.
+    pub(super) is_doubtful: bool,
 }
 
-/// Returns the failures to remove, with their requests.
-pub(super) fn undone(events: &[Bytes], undo: Undo, level: FeatureLevel) -> Undone {
-    let mut analysis = Analysis {
-        follows_timers: level.has(Feature::RewindAfterRetries),
-        ..Analysis::default()
-    };
-    for (place, event) in events.iter().enumerate() {
-        let stored = read(event);
-        if stored == Stored::TurnStarted {
-            analysis.turn_started_at = time_of(event);
-        }
-        analysis.take(place, stored);
-    }
+/// Returns the failures to remove, with their requests. Decisions after the place `horizon` are about to be removed, so they do not
+/// keep a failure in the history.
+pub(super) fn undone(
+    events: &[Bytes],
+    undo: Undo,
+    level: FeatureLevel,
+    horizon: Option<usize>,
+) -> Undone {
+    let mut analysis = Analysis::of(events, level.has(Feature::RewindAfterRetries));
     match undo {
         Undo::EveryFailure => Undone {
             places: analysis.every_failure(),
@@ -50,9 +53,26 @@ pub(super) fn undone(events: &[Bytes], undo: Undo, level: FeatureLevel) -> Undon
         },
         Undo::UnhandledFailures => {
             analysis.find_last_timers();
-            analysis.unhandled_failures(events)
+            let blame = match level.has(Feature::RewindRepeatsNothing) {
+                true => blame::of_any,
+                false => blame::of_concurrent,
+            };
+            let blame = analysis.end.and_then(|end| blame(&events[end]));
+            analysis.unhandled_failures(blame, horizon)
         }
     }
+}
+
+/// Returns the places of all further attempts, each with the place of the failure that it follows.
+pub(super) fn retries(events: &[Bytes]) -> BTreeMap<usize, usize> {
+    Analysis::of(events, true).retries
+}
+
+/// Returns whether the failure at this place was followed by a timer that has not fired, as in a retry policy.
+pub(super) fn is_backing_off(events: &[Bytes], place: usize) -> bool {
+    let analysis = Analysis::of(events, true);
+    let mut waiting = analysis.waiting.values();
+    waiting.any(|failed| analysis.failures[*failed].place == place)
 }
 
 /// Failures in a history, and the decisions that may depend on them.
@@ -83,6 +103,8 @@ struct Analysis {
     waiting: BTreeMap<i32, usize>,
     /// Failures whose timers have fired in the current turn after a delay.
     resumed: Vec<usize>,
+    /// See [`retries`].
+    retries: BTreeMap<usize, usize>,
 }
 
 /// The timer that an orchestrator has created after a failure.
@@ -97,6 +119,8 @@ struct RetryTimer {
 
 #[derive(Default)]
 struct Turn {
+    /// Place of its OrchestratorStarted.
+    place: usize,
     /// Events that may have let the orchestrator continue.
     inputs: usize,
     /// Failures among them that another attempt followed.
@@ -145,6 +169,21 @@ impl Turn {
 }
 
 impl Analysis {
+    fn of(events: &[Bytes], follows_timers: bool) -> Self {
+        let mut analysis = Self {
+            follows_timers,
+            ..Self::default()
+        };
+        for (place, event) in events.iter().enumerate() {
+            let stored = read(event);
+            if stored == Stored::TurnStarted {
+                analysis.turn_started_at = time_of(event);
+            }
+            analysis.take(place, stored);
+        }
+        analysis
+    }
+
     fn take(&mut self, place: usize, event: Stored) {
         match event {
             Stored::TurnStarted => {
@@ -154,6 +193,7 @@ impl Analysis {
                 // In the first turn after a rewind, the orchestrator continues because of the rewind.
                 let inputs = usize::from(std::mem::take(&mut self.rewound));
                 self.turns.push(Turn {
+                    place,
                     inputs,
                     ..Turn::default()
                 });
@@ -265,6 +305,7 @@ impl Analysis {
         self.turn().attempts += 1;
         let failure = &mut self.failures[failed];
         failure.retried = true;
+        self.retries.insert(place, failure.place);
         self.turns[failure.turn].retried += 1;
     }
 
@@ -357,17 +398,29 @@ impl Analysis {
         failures.flat_map(Failure::places).collect()
     }
 
-    fn unhandled_failures(&self, events: &[Bytes]) -> Undone {
-        let earlier = &self.turns[..self.turns.len().saturating_sub(1)];
+    fn unhandled_failures(&self, blame: Option<Blame>, horizon: Option<usize>) -> Undone {
+        let begun = |it: &Turn| horizon.is_none_or(|horizon| it.place <= horizon);
+        let earlier = &self.turns[..self.turns.partition_point(begun).saturating_sub(1)];
         let last_decision = earlier.iter().rposition(Turn::decides);
         let is_after_decisions = |it: &Failure| !it.retried && Some(it.turn) > last_decision;
-        // The decisions after this failure were made by other branches of the orchestration, which continued to run.
-        let named = self.named(events);
-        let named = named.filter(|it| !is_after_decisions(it) && !self.was_handled(it));
+        let named = blame.and_then(|blame| {
+            let mut failures = self.failures.iter().rev();
+            let failure = failures.find(|it| it.task_id == Some(blame.task_id))?;
+            Some((failure, blame.path))
+        });
+        // The decisions after this failure were made by other branches of the orchestration, or before it awaited the task.
+        let overtaken = named.filter(|(it, path)| {
+            let is_handled = match path {
+                Path::Concurrent | Path::Direct => self.was_handled(it),
+                Path::Sequential => self.turns[it.turn].decides(),
+                Path::Rethrown => true,
+            };
+            !is_after_decisions(it) && !is_handled
+        });
         let is_beside_decisions = |it: &Failure| {
-            named.is_some_and(|named| {
+            overtaken.is_some_and(|(named, path)| {
                 let is_alike = !it.retried && !self.was_handled(it) && it.is_same_activity(named);
-                it.place == named.place || is_alike
+                it.place == named.place || (path == Path::Concurrent && is_alike)
             })
         };
         let failures = self.failures.iter();
@@ -382,20 +435,18 @@ impl Analysis {
                 .chain(fired.map(|(place, _)| place)),
         );
         // Decisions of the last turn may be due to a failure, so all are removed. The orchestrator repeats the others.
-        if !places.is_empty() {
-            places.extend(&self.decided);
-        }
+        let last_turn = match places.is_empty() {
+            true => Vec::new(),
+            false => self.decided.clone(),
+        };
+        places.extend(&last_turn);
         Undone {
             places,
             renumbering: Renumbering(timers.map(|timer| timer.id).collect()),
+            last_turn,
+            named: named.map(|(failure, _)| failure.place),
+            is_doubtful: overtaken.is_some_and(|(_, path)| path != Path::Direct),
         }
-    }
-
-    /// Returns the failure that the orchestration's own failure names.
-    fn named(&self, events: &[Bytes]) -> Option<&Failure> {
-        let task_id = named_task(&events[self.end?])?;
-        let mut failures = self.failures.iter().rev();
-        failures.find(|failure| failure.task_id == Some(task_id))
     }
 
     /// Returns whether the failure alone led to a decision in its turn.
@@ -437,21 +488,6 @@ impl Work {
     fn is_identified(&self) -> bool {
         !matches!(self, Self::Activity { input: None, .. })
     }
-}
-
-/// Returns the id of the task that the failure in an ExecutionCompleted event names.
-///
-/// Source: .NET and Java write `Task 'Charge' (#3) failed with an unhandled exception: …`. Further texts of this form
-/// in the same message are about tasks of a child. Python and JavaScript write other texts, but have no concurrent
-/// branches.
-fn named_task(end: &[u8]) -> Option<i32> {
-    let end = String::from_utf8_lossy(end);
-    let mut rest = end.split("(#").skip(1);
-    rest.find_map(|rest| {
-        let (id, rest) = rest.split_once(')')?;
-        let id = id.parse().ok()?;
-        rest.starts_with(" failed").then_some(id)
-    })
 }
 
 #[cfg(test)]

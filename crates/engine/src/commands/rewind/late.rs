@@ -1,13 +1,14 @@
-//! Keeps the messages that arrive too late for a failed execution, so that a rewind can deliver them.
+//! Keeps the messages that arrive too late for an execution that has ended, so that a rewind can deliver them.
 //!
-//! These are external events, and the results of activities and calls that have succeeded. They wait in the inbox of the failed
-//! instance, because its history ends with ExecutionCompleted. A failure is not kept: its step runs again. Nor is the result of a
+//! These are the results of activities and calls that have succeeded and, if the instance has failed, external events. They wait in
+//! the inbox, because the history ends with ExecutionCompleted. A failure is not kept: its step runs again. Nor is the result of a
 //! child, which the child gives again.
 //!
 //! A rewind addresses the messages to the new execution, so one command has all of them in memory. It therefore keeps only the first
 //! results, up to [`RESULTS_MAX`] and [`BYTES_MAX`], and the steps of the others run again. Events have [limits](LateEvents) of their own.
 
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature, Timestamp};
@@ -16,20 +17,28 @@ use super::super::blobs;
 use super::super::context::Context;
 use super::past::Past;
 use crate::history::read::{Stored, read, time_of};
-use crate::instance::{Dialect, InboxMessage, LateEvents, Status};
+use crate::instance::{Activity, Dialect, InboxMessage, LateEvents, Status};
 use crate::key::InstanceKey;
-use crate::lists::queue;
+use crate::lists::{map, queue};
 use crate::tables::{TableFault, Tables};
 
 /// Number of results that are kept. All replicas must agree on it, so another value needs a [`Feature`].
-const RESULTS_MAX: usize = 5_000;
+pub(super) const RESULTS_MAX: usize = 5_000;
 
 /// Bytes of the events of these results. The same holds for it.
-const BYTES_MAX: usize = 16 << 20;
+pub(super) const BYTES_MAX: usize = 16 << 20;
 
 /// Returns whether an instance that has ended with this status keeps messages.
 pub(crate) fn are_kept(context: &Context<'_>, status: Status) -> bool {
-    status == Status::Failed && context.has(Feature::RewindKeepsCompletedChildren)
+    context.has(match status {
+        Status::Failed => Feature::RewindKeepsCompletedChildren,
+        _ => Feature::RewindOptions,
+    })
+}
+
+/// Returns whether an instance that has ended with this status keeps external events.
+fn keeps_events(context: &Context<'_>, status: Status) -> bool {
+    status == Status::Failed && context.has(Feature::LateEvents)
 }
 
 /// Returns whether the event is the result of an activity or a call that has succeeded.
@@ -71,7 +80,7 @@ pub(crate) fn arrive(
     if !are_kept(context, status) {
         return Ok(());
     }
-    let is_kept = if context.has(Feature::LateEvents) && is_external(&message, dialect) {
+    let is_kept = if keeps_events(context, status) && is_external(&message, dialect) {
         let instance = context.tables.instance_mut(key)?.expect("just read");
         instance.late_events.admit(message.event.len())
     } else {
@@ -126,23 +135,32 @@ fn visit_kept(
     Ok(())
 }
 
+/// The fate of the external events in the inbox of a failed instance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Events {
+    Keep,
+    Drop,
+}
+
 /// Clears an inbox. Returns the messages in it that are kept, and the tally of its external events.
-fn take(
+pub(super) fn take(
     context: &mut Context<'_>,
     key: &InstanceKey,
+    events: Events,
 ) -> Result<(Vec<InboxMessage>, LateEvents), TableFault> {
-    let (mut kept, mut events) = (Vec::new(), LateEvents::default());
-    let counted = context.has(Feature::LateEvents).then_some(&mut events);
+    let (mut kept, mut tally) = (Vec::new(), LateEvents::default());
+    let status = context.tables.instance(key)?.expect("it has ended").status;
+    let counted = (events == Events::Keep && keeps_events(context, status)).then_some(&mut tally);
     visit_kept(context.tables, key, counted, |it| kept.push(it.clone()))?;
     blobs::bury_inbox(context, key, &kept)?;
     queue::clear::<InboxMessage>(context.tables, key)?;
-    Ok((kept, events))
+    Ok((kept, tally))
 }
 
-/// Removes the messages that are not kept from the inbox of an instance that has just failed.
+/// Removes the messages that are not kept from the inbox of an instance that has just ended.
 pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
-    let (kept, events) = take(context, key)?;
-    let instance = context.tables.instance_mut(key)?.expect("it has failed");
+    let (kept, events) = take(context, key, Events::Keep)?;
+    let instance = context.tables.instance_mut(key)?.expect("it has ended");
     instance.late_events = events;
     for message in kept {
         queue::push_back(context.tables, key, message)?;
@@ -150,17 +168,13 @@ pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), T
     Ok(())
 }
 
-/// Clears the inbox of an instance that is being rewound, and returns the messages for the new execution in their order of arrival.
-/// Results count only if they answer an open activity or call, which they close in `past`.
+/// Returns those of the `kept` messages that the new execution gets, in their order of arrival. Results count only if they answer an
+/// open activity or call, which they close in `past`.
 pub(super) fn release(
-    context: &mut Context<'_>,
-    key: &InstanceKey,
+    kept: Vec<InboxMessage>,
     past: &mut Past,
     execution: &ExecutionId,
-) -> Result<Vec<InboxMessage>, TableFault> {
-    let (kept, _) = take(context, key)?;
-    let instance = context.tables.instance_mut(key)?.expect("being rewound");
-    instance.late_events = LateEvents::default();
+) -> Vec<InboxMessage> {
     let events = kept.iter().map(|it| it.event.clone()).collect();
     let events = past.renumbering.apply(events);
     let messages = kept.into_iter().zip(events).filter_map(|(old, event)| {
@@ -176,7 +190,7 @@ pub(super) fn release(
             None => InboxMessage::event(event),
         })
     });
-    Ok(messages.collect())
+    messages.collect()
 }
 
 /// Returns whether a message is an external event that was sent after `due`. A timer with that due time must fire before it, or a
@@ -185,22 +199,40 @@ pub(super) fn is_event_after(message: &InboxMessage, due: Timestamp) -> bool {
     is_raised(&message.event) && time_of(&message.event) > Some(due)
 }
 
-/// Returns the action ids of the activities that have succeeded too late for a failed instance, and whose
-/// results a rewind keeps.
+/// The work that has outlived an execution, which its history does not show.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    /// Action ids of the activities that have succeeded too late, and whose results a rewind keeps.
+    pub late_activities: Vec<i32>,
+    /// Request ids of such entity calls.
+    pub late_calls: Vec<Arc<str>>,
+    /// Action ids of the first activities that are still queued or running.
+    pub running_activities: Vec<i32>,
+    /// See [`crate::Instance::never_ran`].
+    pub never_ran: bool,
+}
+
+/// Maximum length of [`Leftovers::running_activities`]. A plan lists the others as activities that may run twice.
+const RUNNING_MAX: usize = 1_000;
+
+/// Returns the leftovers of an instance. They are empty unless it has ended.
 ///
 /// # Errors
 /// [`TableFault`] if a row cannot be read.
-pub fn activities(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Vec<i32>, TableFault> {
-    let mut ids = Vec::new();
-    if tables
-        .instance(key)?
-        .is_some_and(|it| it.status == Status::Failed)
-    {
-        visit_kept(tables, key, None, |result| {
-            if let Stored::TaskCompleted(id) = read(&result.event) {
-                ids.push(id);
-            }
-        })?;
-    }
-    Ok(ids)
+pub fn leftovers(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Leftovers, TableFault> {
+    let mut found = Leftovers::default();
+    let Some(instance) = tables.instance(key)?.filter(|it| it.status.is_terminal()) else {
+        return Ok(found);
+    };
+    found.never_ran = instance.never_ran();
+    let execution = instance.execution.clone();
+    visit_kept(tables, key, None, |result| match read(&result.event) {
+        Stored::TaskCompleted(id) => found.late_activities.push(id),
+        Stored::OperationCompleted(id) => found.late_calls.push(id),
+        _ => {}
+    })?;
+    let running = map::first::<Activity>(tables, key, RUNNING_MAX)?.into_iter();
+    let running = running.filter(|(_, it)| it.awaited_by == execution);
+    found.running_activities = running.map(|(_, it)| it.task_id).collect();
+    Ok(found)
 }

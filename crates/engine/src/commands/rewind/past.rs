@@ -1,4 +1,4 @@
-//! Reads from a history what the execution was still waiting for when it failed.
+//! Reads from a history what the execution was still waiting for when it ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use longhaul_types::{InstanceId, Timestamp};
 use super::renumber::Renumbering;
 use crate::entity::CriticalSection;
 use crate::history::classic::{ToEntity, to_entity};
-use crate::history::read::{ChildCreated, Stored, read};
+use crate::history::read::{ChildCreated, Stored, is_termination, read};
 
 /// Pending work and critical sections according to a history. A place is the index of an event in it.
 #[derive(Debug, Default)]
@@ -73,6 +73,10 @@ impl Past {
             ..Self::default()
         };
         for (place, event) in events.iter().enumerate() {
+            // A termination without a worker has no turn of its own, so the unlocks before it do not belong to the end.
+            if is_termination(event) && past.removed.contains(&place) {
+                past.leave();
+            }
             past.take(place, read(event));
         }
         past.leave();
@@ -216,6 +220,22 @@ impl Past {
             }
         }
         self.sections.retain(|_, entities| !entities.is_empty());
+    }
+
+    /// Removes the open activities whose events have no input, so that the orchestrator schedules them again.
+    ///
+    /// Source: clients of the Durable Task Framework may leave the inputs of activities out of the history.
+    pub(super) fn remove_activities_without_input(&mut self, events: &[Bytes]) {
+        let lacks_input = |it: &mut Scheduled| {
+            matches!(
+                read(&events[it.place]),
+                Stored::TaskScheduled { input: None, .. }
+            )
+        };
+        for open in self.activities.values_mut() {
+            let removed = open.extract_if(.., lacks_input);
+            self.removed.extend(removed.map(|it| it.place));
+        }
     }
 
     /// Returns the events that stay. `started` writes the new ExecutionStarted.

@@ -1,189 +1,306 @@
-//! Says beforehand what a rewind does.
+//! Predicts what a rewind does, from the same [`Cut`] and [`Past`] as the rewind itself.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, InstanceId};
+use longhaul_types::{Feature, Timestamp};
 
-use super::Extent;
-use super::children::{Calls, Reaction};
-use super::from_step::name_of_step;
+use super::actions::{Entry, WorkKind, entries};
+use super::children::Calls;
+use super::cut::{self, Cut};
+use super::fate::{CallState, PlannedChild};
+use super::late::Leftovers;
 use super::past::Past;
+use super::steps::{self, Step, StepOutcome};
 use crate::FeatureLevel;
+use crate::cause::Cause;
 use crate::command::Undo;
-use crate::history::read::{ChildCreated, Stored, read};
-use crate::instance::Status;
-use crate::view::InstanceView;
+use crate::history::read::{Stored, read};
+use crate::instance::{ResultKey, Status};
+use crate::rewind::{Obstacle, RewindOptions, Subject};
 
-/// The work that a rewind of a failed instance repeats. An activity that still runs is among those that run again.
+/// The effects of a rewind on one instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RewindPlan {
-    /// Places in the history of the activities that run again, in order.
-    pub activities: Vec<usize>,
-    /// The children without a result that stays, in the order of their action ids.
+    /// The activities, entity operations and sent events that run again or may do so, in the order of the history.
+    pub repeats: Vec<Repeat>,
+    /// The children without a result that stays, in the order of the history.
     pub children: Vec<PlannedChild>,
     /// Number of results of activities and children that are kept, without those that `children` may give.
     pub kept: usize,
-    /// Names of the steps from which the instance can be rewound, in the order of their first calls.
-    pub steps: Vec<Arc<str>>,
+    /// Number of activities that are still queued or running, and just continue.
+    pub running: usize,
+    /// The timers that fire as soon as the instance is rewound.
+    pub overdue_timers: Vec<OverdueTimer>,
+    /// Names of the external events that are removed from the history.
+    pub dropped_events: Vec<Arc<str>>,
+    /// Whether the [late events](Subject::late_events) are dropped instead of being delivered.
+    pub drops_late_events: bool,
+    /// Whether the external events that were waiting when the instance ended, or were sent since, are gone.
+    pub has_lost_events: bool,
+    /// Whether the instance has failed, and the rewind removes no failure or step. It then fails again, unless its code has changed.
+    pub runs_nothing: bool,
 }
 
-/// A child as far as its parent's history describes it.
+/// An action that happens again after a rewind.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedChild {
+pub struct Repeat {
+    /// Index of its event in the history.
+    pub place: usize,
     /// Action id.
     pub task_id: i32,
-    /// Its id.
-    pub instance: InstanceId,
-    /// Its name.
+    /// The kind of the action.
+    pub kind: WorkKind,
+    /// Name of the activity, orchestration, operation or event.
     pub name: Arc<str>,
-    call: CallState,
-    level: FeatureLevel,
+    /// Its own version.
+    pub version: Option<Arc<str>>,
+    /// Id of the child, entity or receiver.
+    pub target: Option<String>,
+    /// See [`Step::call`]; `None` for signals and events.
+    pub call: Option<NonZeroU32>,
+    /// Its outcome so far.
+    pub before: Before,
+    /// The condition under which it happens again.
+    pub condition: Condition,
+    /// The innermost error of its last attempt.
+    pub failure: Option<Cause>,
 }
 
-/// The state of the call that a parent has made.
+/// The outcome of an action before the rewind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CallState {
-    /// The rewind removes the call.
-    Removed,
-    /// It has no result.
-    Open,
-    /// Its child has failed.
+pub enum Before {
+    /// It has failed.
     Failed,
-    /// The same, but this level does not recognise the child.
-    Unrecognised,
-    /// The instance with its id stems from another call.
-    Displaced,
+    /// It has succeeded, or was sent.
+    Succeeded,
+    /// No result is recorded, so it may have taken effect, or may still be running.
+    Unknown,
 }
 
-/// The outcome for a child when its parent is rewound.
+/// The condition under which an action happens again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChildFate {
-    /// It has failed, and is rewound, too.
-    Rewound,
-    /// It is live, and continues.
-    Continues,
-    /// It has completed, and gives its result.
-    GivesResult,
-    /// It was terminated after its parent had failed, and the parent learns of that now.
-    GivesFailure,
-    /// The call fails, because another instance that is live has the id.
-    Blocked,
-    /// It starts again from its beginning, so its steps that had succeeded run again.
-    StartsAgain(Restart),
+pub enum Condition {
+    /// In any case.
+    Always,
+    /// If the code gets there again.
+    IfReached,
+    /// It belongs to the turn that failed, and the replay does not repeat its effect. It happens again only if the code gets there
+    /// after a step has run again, as in a `finally` block.
+    IfReachedLater,
+    /// It is an entity call without a result, and is sent again unless it is still pending or its success is on its way.
+    IfUnsuccessful,
 }
 
-/// The reason why a child starts again.
+/// A timer that is past its due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Restart {
-    /// It does not exist.
-    Purged,
-    /// It was terminated.
-    Terminated,
-    /// Another instance has its id.
-    Replaced,
-    /// The rewind goes back to before its call.
-    CalledAgain,
-    /// The cluster lacks [`Feature::RewindKeepsCompletedChildren`].
-    NeedsUpgrade,
+pub struct OverdueTimer {
+    /// Index of its event in the history.
+    pub place: usize,
+    /// When it was due.
+    pub due: Timestamp,
 }
 
-impl PlannedChild {
-    /// Returns what becomes of this child of `parent`, if `found` is the instance with its id.
-    #[must_use]
-    pub fn fate(&self, parent: &InstanceId, found: Option<&InstanceView>) -> ChildFate {
-        let found = match (self.call, found) {
-            (CallState::Removed, _) => return ChildFate::StartsAgain(Restart::CalledAgain),
-            (_, None) => return ChildFate::StartsAgain(Restart::Purged),
-            (_, Some(found)) => found,
-        };
-        let is_child = found.parent.as_ref() == Some(parent);
-        let restart = match self.call {
-            CallState::Open | CallState::Failed if is_child => {
-                return self.fate_by_status(found.status);
-            }
-            CallState::Unrecognised if is_child && found.status == Status::Terminated => {
-                Restart::Terminated
-            }
-            CallState::Unrecognised if is_child => Restart::NeedsUpgrade,
-            _ => Restart::Replaced,
-        };
-        match found.status.is_terminal() {
-            true => ChildFate::StartsAgain(restart),
-            false => ChildFate::Blocked,
-        }
-    }
-
-    fn fate_by_status(&self, status: Status) -> ChildFate {
-        let reaction = Reaction::of(status, self.call == CallState::Failed, self.level);
-        match (reaction, status) {
-            (Reaction::Rewind, _) => ChildFate::Rewound,
-            (Reaction::Continue, _) => ChildFate::Continues,
-            (Reaction::ReportEnd, Status::Completed) => ChildFate::GivesResult,
-            (Reaction::ReportEnd, _) => ChildFate::GivesFailure,
-            (Reaction::StartAgain, Status::Completed) => {
-                ChildFate::StartsAgain(Restart::NeedsUpgrade)
-            }
-            (Reaction::StartAgain, _) => ChildFate::StartsAgain(Restart::Terminated),
-        }
-    }
-}
-
-/// Returns what a rewind does to an instance with this history; `None` if the history lacks the step `from`. `late` has the
-/// action ids of the activities that have succeeded too late for the history.
-#[must_use]
+/// Returns what a rewind at the time `now` does in a partition that follows the rules of `level`.
+///
+/// # Errors
+/// The [`Obstacle`] with which the rewind is refused. [`RewindOptions::if_execution`] is not checked.
 pub fn plan(
-    events: &[Bytes],
-    from: Option<&str>,
-    late: &[i32],
+    subject: &Subject,
+    options: &RewindOptions,
     level: FeatureLevel,
-) -> Option<RewindPlan> {
-    let extent = from.map_or(Extent::Failures(Undo::UnhandledFailures), Extent::FromStep);
-    let undone = extent.undone(events, level)?.places;
-    let mut seen = BTreeSet::new();
-    let steps = events.iter().filter_map(|event| name_of_step(read(event)));
+    now: Timestamp,
+) -> Result<RewindPlan, Obstacle> {
+    let (events, status) = (&subject.events, subject.status);
+    cut::check(status, subject.leftovers.never_ran, options)?;
+    let cut = Cut::of(events, status, (options, Undo::UnhandledFailures), level)?;
+    let past = Past::of(events, cut.places.clone());
+    let entries = entries(events);
+    let steps = steps::of_entries(events, &entries);
+    let dropped = cut.dropped_events.iter();
     let mut plan = RewindPlan {
-        steps: steps.filter(|name| seen.insert(name.clone())).collect(),
+        overdue_timers: overdue_timers(events, &cut, &past, now),
+        dropped_events: dropped
+            .filter_map(|it| name_of_event(&events[*it]))
+            .collect(),
+        drops_late_events: options.from.as_ref().is_some_and(|it| it.drop_events),
+        has_lost_events: status != Status::Failed,
+        runs_nothing: status == Status::Failed
+            && cut.start.is_none()
+            && cut.failures.places.is_empty(),
         ..RewindPlan::default()
     };
-    let planned = |child: ChildCreated, call| PlannedChild {
-        task_id: child.id,
-        instance: child.instance,
-        name: child.name,
-        call,
-        level,
-    };
-    for (place, event) in events.iter().enumerate() {
-        match (read(event), undone.contains(&place)) {
-            (Stored::ChildCreated(child), true) => {
-                plan.children.push(planned(child, CallState::Removed))
-            }
-            (Stored::TaskScheduled { .. }, true) => plan.activities.push(place),
-            (Stored::TaskCompleted(_) | Stored::ChildCompleted(_), false) => plan.kept += 1,
-            _ => {}
-        }
-    }
-    let mut past = Past::of(events, undone);
-    let closed = late
-        .iter()
-        .filter_map(|id| past.activities.get_mut(id)?.pop());
-    plan.kept += closed.count();
-    let open = past.activities.into_values().flatten();
-    plan.activities
-        .extend(open.map(|scheduled| scheduled.place));
-    plan.activities.sort_unstable();
     let calls = Calls::of(events);
-    let needs_link = !level.has(Feature::RewindKeepsCompletedChildren);
-    for (child, has_failed) in past.children.into_values() {
-        let call = match has_failed {
-            false => CallState::Open,
-            true if !calls.has_failure_of(&child) => CallState::Displaced,
-            true if needs_link && !calls.is_linked(&child) => CallState::Unrecognised,
-            true => CallState::Failed,
+    let mut outlived = Outlived::of(&subject.leftovers);
+    let is_affected = |it: &&Entry| {
+        cut.places.contains(&it.place) || it.end.is_none_or(|end| cut.places.contains(&end.place))
+    };
+    let is_task = |it: &&Entry| matches!(it.action.kind, WorkKind::Activity | WorkKind::Child);
+    let succeeded = entries
+        .iter()
+        .filter(|it| it.end.is_some_and(|end| !end.has_failed));
+    plan.kept = succeeded
+        .filter(is_task)
+        .filter(|it| !is_affected(it))
+        .count();
+
+    for (entry, mut repeat) in repeats(entries.iter().filter(is_affected), &steps) {
+        let state = outlived.take(entry);
+        if state == Some(Outliving::Succeeded) {
+            repeat.before = Before::Succeeded;
+        }
+        let is_removed = cut.places.contains(&entry.place);
+        repeat.condition = match (is_removed, entry.action.kind, state) {
+            (true, kind, _) => {
+                let has_result = matches!(kind, WorkKind::Activity | WorkKind::EntityCall);
+                condition_of_removed(entry.place, &cut, !has_result || state.is_some())
+            }
+            (false, WorkKind::Signal | WorkKind::SentEvent, _) => continue,
+            (false, kind, Some(Outliving::Succeeded)) => {
+                plan.kept += usize::from(kind == WorkKind::Activity);
+                continue;
+            }
+            (false, _, Some(Outliving::Running))
+                if level.has(Feature::RewindRepeatsNothing)
+                    || cut.failures.renumbering.new_id(entry.id) == entry.id =>
+            {
+                plan.running += 1;
+                continue;
+            }
+            (false, WorkKind::EntityCall, _) => Condition::IfUnsuccessful,
+            (false, WorkKind::Activity | WorkKind::Child, _) => Condition::Always,
         };
-        plan.children.push(planned(child, call));
+        let Stored::ChildCreated(child) = read(&events[entry.place]) else {
+            plan.repeats.push(repeat);
+            continue;
+        };
+        let needs_link = !level.has(Feature::RewindKeepsCompletedChildren);
+        let call = match past.children.get(&child.id) {
+            _ if cut.withdrawn.contains(&entry.place) => CallState::Open,
+            _ if is_removed => CallState::Removed,
+            Some((awaited, _)) if *awaited != child => continue,
+            None => continue,
+            Some((_, false)) => CallState::Open,
+            Some((_, true)) if !calls.has_failure_of(&child) => CallState::Displaced,
+            Some((_, true)) if needs_link && !calls.is_linked(&child) => CallState::Unrecognised,
+            Some((_, true)) => CallState::Failed,
+        };
+        plan.children.push(PlannedChild {
+            task_id: child.id,
+            instance: child.instance,
+            name: child.name,
+            place: entry.place,
+            failure: repeat.failure,
+            condition: repeat.condition,
+            call,
+            reopen: options.reopen && !is_removed,
+            level,
+        });
     }
-    plan.children.sort_by_key(|child| child.task_id);
-    Some(plan)
+    Ok(plan)
+}
+
+/// Describes actions as ones that happen again if they are reached. Of the attempts of a step, only the first one is included.
+pub(super) fn repeats<'a>(
+    entries: impl Iterator<Item = &'a Entry>,
+    steps: &[Step],
+) -> Vec<(&'a Entry, Repeat)> {
+    let attempts = steps.iter();
+    let attempts = attempts.flat_map(|step| step.attempts.iter().map(move |it| (*it, step)));
+    let steps = BTreeMap::from_iter(attempts);
+    let mut seen = BTreeSet::new();
+    let described = entries.filter_map(|entry| {
+        let (step, action) = (steps.get(&entry.place), &entry.action);
+        if step.is_some_and(|it| !seen.insert(it.last_attempt())) {
+            return None;
+        }
+        let repeat = Repeat {
+            place: entry.place,
+            task_id: entry.id,
+            kind: action.kind,
+            name: action.name.clone(),
+            version: action.version.clone(),
+            target: action.target.clone(),
+            call: step.map(|it| it.call),
+            before: match step.map(|it| it.outcome) {
+                Some(StepOutcome::Failed) => Before::Failed,
+                Some(StepOutcome::Open) => Before::Unknown,
+                Some(StepOutcome::Succeeded) | None => Before::Succeeded,
+            },
+            condition: Condition::IfReached,
+            failure: step.and_then(|it| it.failure.clone()),
+        };
+        Some((entry, repeat))
+    });
+    described.collect()
+}
+
+/// `can_be_taken_over` tells whether the action's effect is known, or still to come.
+fn condition_of_removed(place: usize, cut: &Cut, can_be_taken_over: bool) -> Condition {
+    let is_later = cut.later.contains(&place) && cut.start != Some(place);
+    if cut.withdrawn.contains(&place) && can_be_taken_over {
+        Condition::IfReachedLater
+    } else if is_later || cut.failures.last_turn.binary_search(&place).is_ok() {
+        Condition::IfReached
+    } else {
+        Condition::Always
+    }
+}
+
+/// The state of an action without a result in the history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outliving {
+    Succeeded,
+    Running,
+}
+
+struct Outlived(BTreeMap<ResultKey, Outliving>);
+
+impl Outlived {
+    fn of(leftovers: &Leftovers) -> Self {
+        let activities = |ids: &[i32], state| {
+            Vec::from_iter(ids.iter().map(|id| (ResultKey::Activity(*id), state)))
+        };
+        let mut all = BTreeMap::from_iter(activities(
+            &leftovers.running_activities,
+            Outliving::Running,
+        ));
+        all.extend(activities(&leftovers.late_activities, Outliving::Succeeded));
+        let calls = leftovers.late_calls.iter().cloned();
+        all.extend(calls.map(|id| (ResultKey::Call(id), Outliving::Succeeded)));
+        Self(all)
+    }
+
+    fn take(&mut self, entry: &Entry) -> Option<Outliving> {
+        let key = entry.action.result_key(entry.id);
+        self.0.remove(&key.filter(|_| entry.end.is_none())?)
+    }
+}
+
+/// Returns the overdue timers that are armed again, and those that the replay creates again while its clock shows the old time.
+fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> Vec<OverdueTimer> {
+    let mut is_beside_start = false;
+    let timers = events.iter().enumerate().filter_map(|(place, event)| {
+        let stored = read(event);
+        is_beside_start =
+            cut.start == Some(place) || (is_beside_start && stored != Stored::TurnStarted);
+        let Stored::TimerCreated(id, due) = stored else {
+            return None;
+        };
+        let returns = match cut.places.contains(&place) {
+            true => is_beside_start || cut.failures.last_turn.binary_search(&place).is_ok(),
+            false => past.timers.get(&id) == Some(&due),
+        };
+        (returns && due <= now).then_some(OverdueTimer { place, due })
+    });
+    timers.collect()
+}
+
+fn name_of_event(event: &Bytes) -> Option<Arc<str>> {
+    match read(event) {
+        Stored::Raised(name) => Some(name),
+        _ => None,
+    }
 }

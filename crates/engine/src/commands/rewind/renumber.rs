@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::history::fields::{Fields, Value};
+use crate::history::fields::{Field, Fields, Value};
 use crate::history::read::{Stored, read};
 use crate::history::wire::{put_bytes, put_int32};
 
@@ -39,55 +39,63 @@ impl Renumbering {
         if self.0.is_empty() {
             return events;
         }
-        events.iter().map(|event| self.of_event(event)).collect()
+        let renumbered = |event| renumbered(event, |id| self.new_id(id));
+        events.iter().map(renumbered).collect()
     }
+}
 
-    fn of_event(&self, event: &Bytes) -> Bytes {
-        // The field of a result's body that has the id of its action.
-        let reference = match read(event) {
-            Stored::TaskCompleted(_)
-            | Stored::TaskFailed(_)
-            | Stored::ChildCompleted(_)
-            | Stored::ChildFailed(_) => Some(1),
-            Stored::TimerFired(_) => Some(2),
-            _ => None,
-        };
-        let Some(reference) = reference else {
-            return self.with_new_id(event, EVENT_ID);
-        };
-        let mut out = BytesMut::with_capacity(event.len());
-        for field in Fields::of(event).map_while(Result::ok) {
-            match field.value {
-                // The other message of an event is its timestamp.
-                Value::Bytes(body) if field.number > 2 => {
-                    put_bytes(
-                        &mut out,
-                        field.number,
-                        &self.with_new_id(&event.slice_ref(body), reference),
-                    );
-                }
-                _ => out.extend_from_slice(field.whole),
-            }
-        }
-        out.freeze()
-    }
+/// Returns a decision or a result that has this action id.
+pub(crate) fn with_id(event: &Bytes, id: i32) -> Bytes {
+    renumbered(event, |_| id)
+}
 
-    /// Returns a message with the new id in one of its fields.
-    fn with_new_id(&self, message: &Bytes, number: u32) -> Bytes {
-        let mut out = BytesMut::with_capacity(message.len());
-        for field in Fields::of(message) {
-            let Ok(field) = field else {
-                return message.clone();
-            };
-            match field.value {
-                Value::Varint(id) if field.number == number => {
-                    put_int32(&mut out, number, self.new_id(id as i32))
-                }
-                _ => out.extend_from_slice(field.whole),
+fn renumbered(event: &Bytes, new_id: impl Fn(i32) -> i32) -> Bytes {
+    // The field of a result's body that has the id of its action.
+    let reference = match read(event) {
+        Stored::TaskCompleted(_)
+        | Stored::TaskFailed(_)
+        | Stored::ChildCompleted(_)
+        | Stored::ChildFailed(_) => Some(1),
+        Stored::TimerFired(_) => Some(2),
+        _ => None,
+    };
+    let Some(reference) = reference else {
+        return with_new_id(event, EVENT_ID, &new_id);
+    };
+    let mut out = BytesMut::with_capacity(event.len());
+    for field in Fields::of(event).map_while(Result::ok) {
+        match field.value {
+            // The other message of an event is its timestamp.
+            Value::Bytes(body) if field.number > 2 => {
+                let body = with_new_id(&event.slice_ref(body), reference, &new_id);
+                put_bytes(&mut out, field.number, &body);
             }
+            _ => out.extend_from_slice(field.whole),
         }
-        out.freeze()
     }
+    out.freeze()
+}
+
+/// Returns a message with the new id in one of its fields.
+fn with_new_id(message: &Bytes, number: u32, new_id: impl Fn(i32) -> i32) -> Bytes {
+    let mut out = BytesMut::with_capacity(message.len());
+    // An id of 0 is encoded by leaving the field out.
+    let has_id = |it: &Field<'_>| it.number == number && matches!(it.value, Value::Varint(_));
+    if new_id(0) != 0 && !Fields::of(message).flatten().any(|it| has_id(&it)) {
+        put_int32(&mut out, number, new_id(0));
+    }
+    for field in Fields::of(message) {
+        let Ok(field) = field else {
+            return message.clone();
+        };
+        match field.value {
+            Value::Varint(id) if field.number == number => {
+                put_int32(&mut out, number, new_id(id as i32));
+            }
+            _ => out.extend_from_slice(field.whole),
+        }
+    }
+    out.freeze()
 }
 
 #[cfg(test)]
@@ -101,5 +109,16 @@ mod tests {
         let new = old.map(|id| renumbering.new_id(id));
         assert_eq!(new, [-1, 0, 1, 2, 3, 4]);
         assert_eq!(new.map(|id| renumbering.old_id(id)), old);
+    }
+
+    #[test]
+    fn an_event_gets_any_id_including_zero() {
+        use super::super::failures::tests::event;
+        for (old, new) in [(0, 2), (2, 0), (3, 2), (2, 2)] {
+            for kind in ["run", "done", "failed"] {
+                let renumbered = with_id(&event(&format!("{kind}:{old}")), new);
+                assert_eq!(read(&renumbered), read(&event(&format!("{kind}:{new}"))));
+            }
+        }
     }
 }

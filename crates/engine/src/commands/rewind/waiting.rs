@@ -1,4 +1,4 @@
-//! Restores what a rewound execution waits for: everything that the failed execution was waiting for.
+//! Restores what a rewound execution waits for: everything that the earlier execution was waiting for.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use longhaul_types::{ExecutionId, Feature, InstanceId, Timestamp};
 use super::super::context::Context;
 use super::super::{locks, timers};
 use super::children::Calls;
-use super::late;
 use super::past::{Past, Request, Scheduled};
+use super::{calls, late, withdrawn};
 use crate::command::Undo;
 use crate::effects::Effect;
 use crate::entity::{Caller, CriticalSection, Operation};
@@ -18,26 +18,28 @@ use crate::history::entity_event::{self, OperationText};
 use crate::history::event::{self, INBOUND};
 use crate::instance::{Activity, Child, Hold, InboxMessage, ParentLink, Tags, Timer};
 use crate::key::InstanceKey;
-use crate::message::{Creation, MessageBody, RewindChild};
+use crate::message::{CheckedCall, Creation, MessageBody, RewindChild};
+use crate::rewind::RewindOptions;
 use crate::tables::TableFault;
 use crate::turn::{called_no_entity, impossible_child, nameless_activity};
 
-/// Assigns activities that are still running to the new execution, and schedules the other open ones again.
-pub(super) fn for_activities(
+/// Assigns activities that are still running to the new execution, and closes them in `past`.
+pub(super) fn for_running_activities(
     context: &mut Context<'_>,
     key: &InstanceKey,
     old_execution: &ExecutionId,
     events: &[Bytes],
     past: &mut Past,
 ) -> Result<(), TableFault> {
-    let at = context.real;
+    let renumbers = context.has(Feature::RewindRepeatsNothing);
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
-    let execution = instance.execution.clone();
     let running = instance.activities.inline.values_mut();
-    // The result of an activity has the id with which it was handed out.
-    let keeps_id = |it: &Activity| past.renumbering.new_id(it.task_id) == it.task_id;
-    for activity in running.filter(|it| it.awaited_by == *old_execution && keeps_id(it)) {
-        let open = past.activities.entry(activity.task_id).or_default();
+    for activity in running.filter(|it| it.awaited_by == *old_execution) {
+        let task_id = past.renumbering.new_id(activity.task_id);
+        if task_id != activity.task_id && !renumbers {
+            continue;
+        }
+        let open = past.activities.entry(task_id).or_default();
         let scheduled = open
             .iter()
             .position(|it| events[it.place] == activity.event)
@@ -45,9 +47,22 @@ pub(super) fn for_activities(
             .or_else(|| open.iter().position(|it| it.name == activity.name));
         if let Some(scheduled) = scheduled {
             open.remove(scheduled);
-            activity.awaited_by = execution.clone();
+            withdrawn::hand_over(activity, instance.execution.clone(), task_id);
         }
     }
+    Ok(())
+}
+
+/// Schedules the open activities again.
+pub(super) fn for_activities(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    events: &[Bytes],
+    past: &mut Past,
+) -> Result<(), TableFault> {
+    let at = context.real;
+    let instance = context.tables.instance_mut(key)?.expect("being rewound");
+    let execution = instance.execution.clone();
     let open = std::mem::take(&mut past.activities);
     for (task_id, places) in open {
         for Scheduled {
@@ -129,7 +144,7 @@ pub(super) fn for_timers(
     Ok(())
 }
 
-/// Repeats pending calls and lock requests in their original order. If the execution `is_inside` a critical section,
+/// Resumes pending calls and lock requests in their original order. If the execution `is_inside` a critical section,
 /// lock requests are postponed until it has its locks back.
 pub(super) fn for_answers(
     context: &mut Context<'_>,
@@ -197,17 +212,16 @@ fn call_again(
         execution,
     };
     let operation = Operation {
-        caller: Some(caller.clone()),
+        caller: Some(caller),
         request_id: text.request_id.into(),
         event,
     };
-    let body = MessageBody::Operation {
+    let call = CheckedCall {
+        entity: target.clone(),
         operation,
-        sender: Some(caller),
         due: text.scheduled,
     };
-    context.send(InstanceKey::new(key.hub, target.clone()), body);
-    Ok(())
+    calls::resume(context, key, call)
 }
 
 fn lock_again(
@@ -235,8 +249,8 @@ fn lock_again(
     locks::request(context, key, Arc::new(section), hold)
 }
 
-/// Requests the locks of the sections that the failed execution was inside. Call this last: the repeated calls must run
-/// before the entities are locked.
+/// Requests the locks of the sections that the earlier execution was inside. Call this last, so that the entities learn of
+/// the open calls before they are locked.
 pub(super) fn for_locks(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -256,7 +270,7 @@ pub(super) fn for_children(
     events: &[Bytes],
     past: &Past,
     reason: Option<&Bytes>,
-    undo: Undo,
+    (options, undo): (&RewindOptions, Undo),
 ) -> Result<(), TableFault> {
     let at = context.real;
     let calls = context
@@ -311,6 +325,7 @@ pub(super) fn for_children(
             previous_task_id: Some(past.renumbering.old_id(*task_id)).filter(|old| old != task_id),
             failed: *failed && calls.as_ref().is_none_or(|it| it.has_failure_of(child)),
             undo,
+            reopen: options.reopen,
         }));
         context.send(InstanceKey::new(key.hub, child.instance.clone()), body);
     }

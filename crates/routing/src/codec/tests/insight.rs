@@ -286,7 +286,12 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
             awaited,
             more,
             is_sealed,
-            late_activities: late.0,
+            leftovers: longhaul_engine::rewind::Leftovers {
+                late_calls: late.0.iter().map(|it| it.to_string().into()).collect(),
+                running_activities: late.0.iter().map(|it| it / 2).collect(),
+                never_ran: late.0.len() == 1,
+                late_activities: late.0,
+            },
             late_events: longhaul_engine::LateEvents {
                 kept: late.1.0,
                 bytes: late.1.1,

@@ -12,6 +12,7 @@ use longhaul_engine::command::{
 use longhaul_engine::entity::Failures;
 use longhaul_engine::instance::{Dialect, Status};
 use longhaul_engine::message::{ChildEnd, MessageBody};
+use longhaul_engine::rewind::{FromStep, RewindOptions};
 use longhaul_types::{InstanceId, PartitionId};
 
 use super::{
@@ -183,11 +184,28 @@ pub(crate) fn management_commands() -> Vec<(&'static str, Command)> {
         ),
         (
             "command-rewind-from",
-            Command::RewindFrom {
+            Command::RewindWith {
                 key: key(),
                 execution: execution(3),
                 reason: Some(Bytes::from_static(b"repaired")),
-                step: "Charge".to_owned(),
+                options: Box::new(FromStep::first("Charge").into()),
+            },
+        ),
+        (
+            "command-rewind-with",
+            Command::RewindWith {
+                key: key(),
+                execution: execution(3),
+                reason: Some(Bytes::from_static(b"repaired")),
+                options: Box::new(RewindOptions {
+                    from: Some(FromStep {
+                        name: "Charge".to_owned(),
+                        call: std::num::NonZeroU32::new(4),
+                        drop_events: true,
+                    }),
+                    reopen: true,
+                    if_execution: Some(execution(2)),
+                }),
             },
         ),
         (

@@ -10,6 +10,7 @@ use longhaul_engine::command::{
     TimerDraft,
 };
 use longhaul_engine::early::Digest;
+use longhaul_engine::rewind::{FromStep, RewindOptions};
 
 use super::*;
 
@@ -187,6 +188,21 @@ fn any_complete_batch() -> impl Strategy<Value = CompleteBatch> {
     )
 }
 
+fn any_rewind_options() -> impl Strategy<Value = RewindOptions> {
+    let from =
+        (any_text(), 0..3_u32, any::<bool>()).prop_map(|(name, call, drop_events)| FromStep {
+            name: name.to_string(),
+            call: std::num::NonZeroU32::new(call),
+            drop_events,
+        });
+    let parts = (option::of(from), any::<bool>(), option::of(any_execution()));
+    parts.prop_map(|(from, reopen, if_execution)| RewindOptions {
+        from,
+        reopen,
+        if_execution,
+    })
+}
+
 /// Generates commands on instances that have ended, and commands that manage instances from outside.
 fn any_management_command() -> impl Strategy<Value = Command> {
     prop_oneof![
@@ -198,6 +214,18 @@ fn any_management_command() -> impl Strategy<Value = Command> {
                 undo,
             }
         ),
+        (
+            any_instance_key(),
+            any_execution(),
+            payload(),
+            any_rewind_options()
+        )
+            .prop_map(|(key, execution, reason, options)| Command::RewindWith {
+                key,
+                execution,
+                reason,
+                options: Box::new(options),
+            }),
         (any_instance_key(), any_execution(), payload()).prop_map(
             |(key, execution, parent_trace)| Command::Restart {
                 key,

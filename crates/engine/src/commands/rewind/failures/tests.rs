@@ -63,6 +63,18 @@ pub(in crate::commands::rewind) fn event(word: &str) -> Bytes {
     }
 }
 
+/// Creates the events of a history from words that [`event`] knows.
+pub(in crate::commands::rewind) fn history(words: &str) -> Vec<Bytes> {
+    words.split_whitespace().map(event).collect()
+}
+
+/// Creates the end of an orchestration that has failed with this message and stack trace.
+pub(in crate::commands::rewind) fn end_with(message: &str, stack: &str) -> Bytes {
+    let mut failure = bytes::BytesMut::from(&event::failure_details("Oops", message)[..]);
+    crate::history::wire::put_string_value(&mut failure, 3, Some(stack.as_bytes()));
+    event::execution_completed(99, NOW, Status::Failed, None, Some(&failure))
+}
+
 fn creation(input: Option<&[u8]>) -> Creation {
     Creation {
         execution: ExecutionId::new("e"),
@@ -81,7 +93,7 @@ fn creation(input: Option<&[u8]>) -> Creation {
 fn check(history: &str, gone: &str) {
     let words: Vec<&str> = history.split_whitespace().collect();
     let events: Vec<Bytes> = words.iter().map(|word| event(word)).collect();
-    let places = undone(&events, Undo::UnhandledFailures, FeatureLevel::V0_3).places;
+    let places = undone(&events, Undo::UnhandledFailures, FeatureLevel::V0_3, None).places;
     let found: Vec<&str> = places.into_iter().map(|place| words[place]).collect();
     assert_eq!(found.join(" "), gone, "of {history}");
 }

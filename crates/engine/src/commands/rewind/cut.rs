@@ -1,0 +1,245 @@
+//! Decides whether an instance can be rewound, and which events are removed from its history.
+//!
+//! A rewind from a step removes the step, later decisions, and their results. `│` separates turns:
+//!
+//! ```text
+//! Sched(1) Sched(2) │ Done(1) Sched(3) │ Raised Done(2) │ Done(3) Completed       before
+//!                   │                  │ Raised         │                         from the name of 1: all that began later
+//!          Sched(2) │                  │ Raised Done(2) │                         from the call 1: all that began after it ended
+//! ```
+//!
+//! External events stay by default, because their senders do not repeat them. So do the results of all decisions that stay.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use longhaul_types::Feature;
+
+use super::actions::WorkKind;
+use super::failures::{self, Undone};
+use super::steps::{StepOutcome, steps};
+use super::withdrawn;
+use crate::FeatureLevel;
+use crate::command::Undo;
+use crate::history::classic::{ToEntity, to_entity};
+use crate::history::read::{Stored, is_termination, open_suspensions, read};
+use crate::history::steps::is_step;
+use crate::instance::Status;
+use crate::rewind::{FromStep, Obstacle, RewindOptions};
+
+/// The part of a history that a rewind removes. A place is the index of an event.
+#[derive(Debug, Default)]
+pub(super) struct Cut {
+    /// All places, except for those that [`super::past::Past`] removes with the end.
+    pub(super) places: BTreeSet<usize>,
+    /// The unhandled failures among them.
+    pub(super) failures: Undone,
+    /// The event that began the chosen step.
+    pub(super) start: Option<usize>,
+    /// The decisions and results that are removed because they follow the chosen step.
+    pub(super) later: BTreeSet<usize>,
+    /// The actions that do not take effect again if the replay repeats them: see [`withdrawn`].
+    pub(super) withdrawn: BTreeSet<usize>,
+    /// The external events that are removed.
+    pub(super) dropped_events: Vec<usize>,
+}
+
+/// The step from which an instance is rewound.
+struct Start {
+    /// The event that began it.
+    request: usize,
+    /// The events that are removed for it to run again.
+    own: Vec<usize>,
+    /// The decisions from this place on are removed.
+    later: usize,
+    /// Whether it is a single call that has failed.
+    is_failed_call: bool,
+}
+
+/// Checks that an instance with this status can be rewound.
+pub(super) fn check(
+    status: Status,
+    never_ran: bool,
+    options: &RewindOptions,
+) -> Result<(), Obstacle> {
+    match status {
+        Status::Failed => Ok(()),
+        _ if !options.reopen => Err(Obstacle::NotFailed(status)),
+        Status::Pending | Status::Running | Status::Suspended => Err(Obstacle::Open(status)),
+        Status::Terminated if never_ran => Err(Obstacle::NeverRan),
+        Status::Completed | Status::Canceled if options.from.is_none() => Err(Obstacle::NeedsStep),
+        Status::Terminated | Status::Completed | Status::Canceled => Ok(()),
+    }
+}
+
+impl Cut {
+    /// Returns the events to remove from the history of an instance that has ended with `status`.
+    pub(super) fn of(
+        events: &[Bytes],
+        status: Status,
+        (options, undo): (&RewindOptions, Undo),
+        level: FeatureLevel,
+    ) -> Result<Self, Obstacle> {
+        let from = options.from.as_ref();
+        let start = from.map(|it| Start::find(events, it)).transpose()?;
+        let mut cut = Self::default();
+        // In any other instance, the orchestrator has handled its failures, or has not seen them yet.
+        if status == Status::Failed {
+            let is_single = from.is_some_and(|it| it.call.is_some());
+            let horizon = start.as_ref().filter(|_| is_single).map(|it| it.later);
+            cut.failures = failures::undone(events, undo, level, horizon);
+            cut.places.clone_from(&cut.failures.places);
+        }
+        let mut last_turn = cut.failures.last_turn.clone();
+        if let Some(start) = start {
+            let mut removed = Decisions::default();
+            let later = start.later..events.len();
+            cut.later = later
+                .filter(|it| removed.takes(read(&events[*it])))
+                .collect();
+            cut.places.extend(cut.later.iter().chain(&start.own));
+            cut.start = Some(start.request);
+            if !start.is_failed_call {
+                last_turn.retain(|it| !cut.later.contains(it) && *it != start.request);
+            }
+            if from.is_some_and(|it| it.drop_events) {
+                cut.dropped_events = cut.events_after(events, start.request);
+                cut.places.extend(&cut.dropped_events);
+            }
+        }
+        if level.has(Feature::RewindRepeatsNothing) {
+            cut.withdrawn = withdrawn::select(events, last_turn);
+        }
+        if level.has(Feature::RewindEndsSuspension) || options.reopen {
+            // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
+            cut.places.extend(open_suspensions(events));
+        }
+        if options.reopen {
+            let terminations = (0..events.len()).filter(|it| is_termination(&events[*it]));
+            cut.places.extend(terminations);
+        }
+        Ok(cut)
+    }
+
+    /// Returns the places of the external events after `request`, except for those on which a remaining decision may depend.
+    fn events_after(&self, events: &[Bytes], request: usize) -> Vec<usize> {
+        let mut decisions = Decisions::default();
+        let mut found = Vec::new();
+        for (place, event) in events.iter().enumerate() {
+            let stored = read(event);
+            if is_step(&stored) && !self.places.contains(&place) {
+                found.clear();
+            }
+            let is_raised = matches!(stored, Stored::Raised(_));
+            let is_reply = decisions.takes(stored);
+            if is_raised && !is_reply && place > request {
+                found.push(place);
+            }
+        }
+        found
+    }
+}
+
+impl Start {
+    fn find(events: &[Bytes], from: &FromStep) -> Result<Self, Obstacle> {
+        let Some(call) = from.call else {
+            let has_name = |event| name_of_step(read(event)).is_some_and(|it| *it == *from.name);
+            let request = events.iter().position(has_name);
+            let request = request.ok_or(Obstacle::NoSuchStep)?;
+            return Ok(Self {
+                request,
+                own: Vec::new(),
+                later: request,
+                is_failed_call: false,
+            });
+        };
+        let mut calls = steps(events);
+        calls.retain(|it| *it.name == *from.name);
+        let last = calls.last().ok_or(Obstacle::NoSuchStep)?.call.get();
+        let step = calls.iter().find(|it| it.call == call);
+        let step = step.ok_or(Obstacle::NoSuchCall { calls: last })?;
+        let (request, end) = (step.last_attempt(), step.end.map(|it| it.place));
+        let is_failed_call = step.outcome == StepOutcome::Failed;
+        // A child that has failed is rewound, so that its steps keep their results.
+        let repeats_request = !(is_failed_call && step.kind == WorkKind::Child);
+        Ok(Self {
+            request,
+            own: end
+                .into_iter()
+                .chain(repeats_request.then_some(request))
+                .collect(),
+            later: end.unwrap_or(events.len()),
+            is_failed_call,
+        })
+    }
+}
+
+/// Returns the name of the activity or child that an event begins.
+fn name_of_step(event: Stored) -> Option<Arc<str>> {
+    match event {
+        Stored::TaskScheduled { name, .. } => Some(name),
+        Stored::ChildCreated(child) => Some(child.name),
+        _ => None,
+    }
+}
+
+/// The ids by which results refer to the decisions that were read.
+#[derive(Default)]
+struct Decisions {
+    actions: BTreeSet<i32>,
+    requests: BTreeSet<Arc<str>>,
+}
+
+impl Decisions {
+    /// Returns whether the next event is a decision, or the result of one that it has taken before.
+    fn takes(&mut self, event: Stored) -> bool {
+        match event {
+            Stored::TaskScheduled { id, .. } | Stored::TimerCreated(id, _) => {
+                self.actions.insert(id);
+                true
+            }
+            Stored::ChildCreated(child) => {
+                self.actions.insert(child.id);
+                true
+            }
+            Stored::OperationCalled { request_id: id, .. }
+            | Stored::LockRequested { section: id, .. } => {
+                self.requests.insert(id);
+                true
+            }
+            Stored::Sent {
+                target,
+                name,
+                input,
+            } => {
+                // Older clients call entities by external events, and get the results as such.
+                if target.starts_with('@')
+                    && let Some(Ok(ToEntity::Asked(asked))) =
+                        to_entity(&name, &input.unwrap_or_default())
+                {
+                    self.requests.insert(asked.id.into());
+                }
+                true
+            }
+            Stored::OperationSignaled | Stored::Unlocked { .. } => true,
+            Stored::TaskCompleted(id)
+            | Stored::TaskFailed(id)
+            | Stored::ChildCompleted(id)
+            | Stored::ChildFailed(id)
+            | Stored::TimerFired(id) => self.actions.contains(&id),
+            Stored::OperationCompleted(id)
+            | Stored::OperationFailed(id)
+            | Stored::LockGranted(id)
+            | Stored::Raised(id) => self.requests.contains(&id),
+            Stored::Started { .. }
+            | Stored::TurnStarted
+            | Stored::Completed
+            | Stored::Rewound
+            | Stored::Other => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,135 @@
+//! Predicts what becomes of a child when its parent is rewound, by the rules of [`super::children`].
+
+use std::sync::Arc;
+
+use longhaul_types::InstanceId;
+
+use super::children::Reaction;
+use super::plan::Condition;
+use crate::FeatureLevel;
+use crate::cause::Cause;
+use crate::instance::Status;
+use crate::rewind::RewindOptions;
+use crate::view::InstanceView;
+
+/// A child as far as its parent's history describes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedChild {
+    /// Action id.
+    pub task_id: i32,
+    /// Its id.
+    pub instance: InstanceId,
+    /// Its name.
+    pub name: Arc<str>,
+    /// Index in the history of the event that started it.
+    pub place: usize,
+    /// The innermost error with which it has failed, according to the parent's history.
+    pub failure: Option<Cause>,
+    /// The condition under which the parent waits for it or starts it again.
+    pub condition: Condition,
+    pub(super) call: CallState,
+    pub(super) reopen: bool,
+    pub(super) level: FeatureLevel,
+}
+
+/// The state of the call that a parent has made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CallState {
+    /// The rewind removes the call.
+    Removed,
+    /// It has no result.
+    Open,
+    /// Its child has failed.
+    Failed,
+    /// The same, but this level does not recognise the child.
+    Unrecognised,
+    /// The instance with its id stems from another call.
+    Displaced,
+}
+
+/// The outcome for a child when its parent is rewound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChildFate {
+    /// It has failed, and is rewound, too.
+    Rewound,
+    /// It was terminated, and continues where it was stopped.
+    Reopened,
+    /// It is live, and continues.
+    Continues,
+    /// It has completed, and gives its result.
+    GivesResult,
+    /// It was terminated after its parent had failed, and the parent learns of that now.
+    GivesFailure,
+    /// The call fails, because another instance that is live has the id.
+    Blocked,
+    /// It starts again from its beginning, so its steps that had succeeded run again.
+    StartsAgain(Restart),
+}
+
+/// The reason why a child starts again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    /// It does not exist.
+    Purged,
+    /// It was terminated.
+    Terminated,
+    /// Another instance has its id.
+    Replaced,
+    /// The rewind goes back to before its call.
+    CalledAgain,
+    /// The cluster lacks [`longhaul_types::Feature::RewindKeepsCompletedChildren`].
+    NeedsUpgrade,
+}
+
+impl PlannedChild {
+    /// Returns the options with which the child is rewound if its fate is [`ChildFate::Rewound`] or [`ChildFate::Reopened`].
+    #[must_use]
+    pub fn options(&self) -> RewindOptions {
+        RewindOptions {
+            reopen: self.reopen,
+            ..RewindOptions::default()
+        }
+    }
+
+    /// Returns what becomes of this child of `parent`, if `found` is the instance with its id.
+    #[must_use]
+    pub fn fate(&self, parent: &InstanceId, found: Option<&InstanceView>) -> ChildFate {
+        let found = match (self.call, found) {
+            (CallState::Removed, None) => return ChildFate::StartsAgain(Restart::CalledAgain),
+            (_, None) => return ChildFate::StartsAgain(Restart::Purged),
+            (_, Some(found)) => found,
+        };
+        let is_child = found.parent.as_ref() == Some(parent);
+        let restart = match self.call {
+            CallState::Open | CallState::Failed if is_child => {
+                return self.fate_by_status(found.status);
+            }
+            CallState::Removed => Restart::CalledAgain,
+            CallState::Unrecognised if is_child && found.status == Status::Terminated => {
+                Restart::Terminated
+            }
+            CallState::Unrecognised if is_child => Restart::NeedsUpgrade,
+            _ => Restart::Replaced,
+        };
+        match found.status.is_terminal() {
+            true => ChildFate::StartsAgain(restart),
+            false => ChildFate::Blocked,
+        }
+    }
+
+    fn fate_by_status(&self, status: Status) -> ChildFate {
+        let failed = self.call == CallState::Failed;
+        let reaction = Reaction::of(status, failed, self.reopen, self.level);
+        match (reaction, status) {
+            (Reaction::Rewind, Status::Terminated) => ChildFate::Reopened,
+            (Reaction::Rewind, _) => ChildFate::Rewound,
+            (Reaction::Continue, _) => ChildFate::Continues,
+            (Reaction::ReportEnd, Status::Completed) => ChildFate::GivesResult,
+            (Reaction::ReportEnd, _) => ChildFate::GivesFailure,
+            (Reaction::StartAgain, Status::Completed) => {
+                ChildFate::StartsAgain(Restart::NeedsUpgrade)
+            }
+            (Reaction::StartAgain, _) => ChildFate::StartsAgain(Restart::Terminated),
+        }
+    }
+}
