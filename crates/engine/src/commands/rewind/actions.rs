@@ -60,7 +60,7 @@ pub(super) struct Entry {
 }
 
 /// The result of an action in a history.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct End {
     pub(super) place: usize,
     pub(super) has_failed: bool,
