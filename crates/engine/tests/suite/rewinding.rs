@@ -2,6 +2,9 @@
 
 mod children;
 mod events;
+mod handover;
+mod reopening;
+mod stage;
 
 use bytes::Bytes;
 use longhaul_engine::command::Undo;

@@ -126,6 +126,7 @@ fn every_broken_invariant_is_named() {
         hold,
     };
     check("INV-14", pending(), |it| it.replay_pending = true);
+    check("INV-14", running(), |it| it.handover = Some(Box::default()));
     check("INV-14", running(), |it| {
         it.replay_pending = true;
         _ = it.locks.insert("section".into(), locks(Hold::Regained));

@@ -18,8 +18,8 @@
 //!
 //! Two things are checked but not predicted: the text of generated ids, which must always be the same for the same id,
 //! and the start time of a turn, which must be in the allowed range. Some things are not compared: the times at which
-//! messages arrived, and rewinds of instances that have activities or calls without a result or were in a critical
-//! section. If a rewind includes children, no other step is taken before it is complete.
+//! messages arrived, rewinds from a step, and rewinds of instances that have activities or calls without a result, were in a
+//! critical section, or started a child in the turn that failed. If a rewind includes children, no other step is taken before it is complete.
 //!
 //! [`reference`] is the place to read what the server does. [`reference::Slip`] lists deliberate mistakes of the model,
 //! which prove that the comparison notices differences. `PROPTEST_CASES` sets the number of cases. Cases that have

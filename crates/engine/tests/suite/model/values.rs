@@ -220,6 +220,10 @@ pub(crate) enum Reply {
     Stale,
     NotEnded(Status),
     NotFailed(Status),
+    /// A completed instance can only be reopened from a step.
+    NeedsStep,
+    /// The instance was terminated before its first turn.
+    NeverRan,
     Refused,
     Purged {
         count: u32,

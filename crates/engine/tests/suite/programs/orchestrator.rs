@@ -8,19 +8,57 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use longhaul_engine::Status;
 use longhaul_engine::dispatch::Turn;
-use longhaul_engine::history::event;
 use longhaul_engine::turn::{Action, Decided, OperationRequest};
-use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
+use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
 use longhaul_types::Timestamp;
+use prost::Message;
 
 use super::program::{Kind, Manner, Step, Task, below};
 use crate::support::{decode, decode_framed};
 
-/// Outcome of a step. An error is the text with which an SDK reports it.
-type Outcome = Result<(), String>;
+/// The type of an orchestration's error if the code has decided something because of it. The server does not interpret it.
+pub(crate) const HANDLED: &str = "HandledError";
+
+type Outcome = Result<(), Error>;
+
+#[derive(Clone, Debug, Default)]
+struct Error {
+    /// The text with which an SDK reports it.
+    text: String,
+    /// Whether a handler has run because of it.
+    is_handled: bool,
+    /// Whether that handler has awaited something.
+    is_rethrown: bool,
+}
+
+impl Error {
+    fn of(text: String) -> Self {
+        Self {
+            text,
+            ..Self::default()
+        }
+    }
+
+    fn details(self, manner: Manner) -> Bytes {
+        // Source: the stack traces of the Python SDK.
+        let stack = match self.is_rethrown {
+            true => "next_task = self._generator.send(self._previous_task.get_result())",
+            false => "next_task = self._generator.throw(self._previous_task.get_exception())",
+        };
+        let details = TaskFailureDetails {
+            error_type: if self.is_handled { HANDLED } else { "Error" }.to_owned(),
+            error_message: self.text,
+            stack_trace: (manner == Manner::FirstFailure).then(|| stack.to_owned()),
+            ..TaskFailureDetails::default()
+        };
+        details.encode_to_vec().into()
+    }
+}
+
 type Running = Pin<Box<dyn Future<Output = ()>>>;
 
 /// Returns the actions that a program decides on in this turn; `path` is the orchestration's name.
@@ -48,7 +86,7 @@ pub(crate) fn decide(program: &Rc<Step>, path: &str, manner: Manner, turn: &Turn
     if let Some(outcome) = end.take() {
         let (status, failure) = match outcome {
             Ok(()) => (Status::Completed, None),
-            Err(text) => (Status::Failed, Some(event::failure_details("Error", &text))),
+            Err(error) => (Status::Failed, Some(error.details(manner))),
         };
         let complete = Action::Complete {
             status,
@@ -73,6 +111,10 @@ struct State {
     decided: RefCell<BTreeMap<i32, Action>>,
     /// Results that no step has taken yet, by action id.
     results: RefCell<BTreeMap<i32, Outcome>>,
+    /// Action ids of entity operations, by request id.
+    requests: RefCell<BTreeMap<String, i32>>,
+    /// Number of results that steps have taken.
+    awaited: Cell<usize>,
     running: RefCell<Vec<Running>>,
     /// Counts everything that may let another step continue.
     progress: Cell<usize>,
@@ -81,8 +123,10 @@ struct State {
 impl Replay {
     fn take(&self, event: HistoryEvent, past: &[HistoryEvent]) {
         let id = event.event_id;
-        let text = |details: Option<longhaul_proto::sidecar::TaskFailureDetails>| {
-            Err(details.expect("a failure says why").error_message)
+        let text = |details: Option<TaskFailureDetails>| {
+            Err(Error::of(
+                details.expect("a failure says why").error_message,
+            ))
         };
         let (of, result) = match event.event_type.expect("has a type") {
             EventType::OrchestratorStarted(_) => {
@@ -110,9 +154,9 @@ impl Replay {
             EventType::SubOrchestrationInstanceFailed(it) => {
                 (it.task_scheduled_id, text(it.failure_details))
             }
-            EventType::EntityOperationCompleted(it) => (number(&it.request_id), Ok(())),
+            EventType::EntityOperationCompleted(it) => (self.id_of(&it.request_id), Ok(())),
             EventType::EntityOperationFailed(it) => {
-                (number(&it.request_id), text(it.failure_details))
+                (self.id_of(&it.request_id), text(it.failure_details))
             }
             other => panic!("nothing in these programs leads to {other:?}"),
         };
@@ -199,6 +243,38 @@ impl Replay {
                     Ok(()) => Ok(()),
                     Err(_) => self.run(other, below(&path, 1), 0).await,
                 },
+                Step::Loop(task, copies) => {
+                    for copy in 0..*copies {
+                        self.attempts(task, &path, copy).await?;
+                    }
+                    Ok(())
+                }
+                Step::Signal => {
+                    let id = self.next_id();
+                    self.decide(id, self.operation(false, id, &path, "@reports@all"));
+                    Ok(())
+                }
+                Step::Rethrow(first, handler) | Step::Finally(first, handler) => {
+                    let outcome = self.run(first, below(&path, 0), 0).await;
+                    let awaited = self.0.awaited.get();
+                    if outcome.is_err() || matches!(step, Step::Finally(..)) {
+                        self.run(handler, below(&path, 1), 0).await?;
+                    }
+                    outcome.map_err(|error| Error {
+                        is_handled: true,
+                        is_rethrown: error.is_rethrown || self.0.awaited.get() > awaited,
+                        ..error
+                    })
+                }
+                Step::Late(steps) => {
+                    let begin =
+                        |at: usize| self.start(Rc::new(steps[at].clone()), below(&path, at), 0);
+                    let first = begin(0);
+                    self.run(&steps[1], below(&path, 1), 0).await?;
+                    let third = begin(2);
+                    self.all(vec![first]).await?;
+                    self.all(vec![third]).await
+                }
                 Step::Reporting(step) => {
                     let outcome = self.run(step, below(&path, 0), 0).await;
                     if outcome.is_err() {
@@ -231,16 +307,16 @@ impl Replay {
         let mut id = self.next_id();
         for attempt in 1.. {
             self.decide(id, self.request(task, id, path, copy));
-            let Err(message) = self.result(id).await else {
+            let Err(Error { text: message, .. }) = self.result(id).await else {
                 return Ok(());
             };
             if attempt == task.attempts {
-                return Err(match self.0.manner {
+                return Err(Error::of(match self.0.manner {
                     Manner::FirstFailure => format!("it: Activity task #{id} failed: {message}"),
                     Manner::WaitForAll => format!(
                         "Task '{path}' (#{id}) failed with an unhandled exception: {message}"
                     ),
-                });
+                }));
             }
             let timer = self.next_id();
             let fire_at = self.0.now.get() + Duration::from_secs(1);
@@ -277,14 +353,24 @@ impl Replay {
     }
 
     fn operation(&self, call: bool, id: i32, path: &str, target: &str) -> Action {
+        let mut requests = self.0.requests.borrow_mut();
+        let mut request_ids = (1..).map(|attempt| format!("{path}#{attempt}"));
+        let request_id = request_ids
+            .find(|it| !requests.contains_key(it))
+            .expect("there are enough");
+        requests.insert(request_id.clone(), id);
         Action::EntityOperation(OperationRequest {
             call,
             target: target.into(),
-            request_id: id.to_string(),
+            request_id,
             operation: path.into(),
             input: None,
             scheduled: None,
         })
+    }
+
+    fn id_of(&self, request: &str) -> i32 {
+        self.0.requests.borrow()[request]
     }
 
     fn next_id(&self) -> i32 {
@@ -299,13 +385,12 @@ impl Replay {
 
     async fn result(&self, id: i32) -> Outcome {
         poll_fn(|_| match self.0.results.borrow_mut().remove(&id) {
-            Some(result) => Poll::Ready(result),
+            Some(result) => {
+                self.0.awaited.set(self.0.awaited.get() + 1);
+                Poll::Ready(result)
+            }
             None => Poll::Pending,
         })
         .await
     }
-}
-
-fn number(request: &str) -> i32 {
-    request.parse().expect("requests are named after actions")
 }

@@ -20,6 +20,16 @@ pub(crate) enum Step {
     All(Vec<Step>),
     /// Signals an entity before it passes a failure on.
     Reporting(Box<Step>),
+    /// This number of tasks one after the other, each with another input.
+    Loop(Task, usize),
+    /// Signals an entity.
+    Signal,
+    /// The first step and, if it fails, the second one before the failure is passed on.
+    Rethrow(Box<Step>, Box<Step>),
+    /// The first step and then, in any case, the second one.
+    Finally(Box<Step>, Box<Step>),
+    /// Begins the first step, runs the second one, begins the third one, and only then awaits the first and the third.
+    Late(Box<[Step; 3]>),
 }
 
 #[derive(Clone, Debug)]
@@ -54,8 +64,15 @@ impl Step {
     pub(crate) fn visit(&self, path: &str, see: &mut dyn FnMut(&str, &Task, usize)) {
         let (task, copies) = match self {
             Self::Task(task) => (task, 1),
-            Self::Copies(task, copies) => (task, *copies),
-            Self::Otherwise(step, other) => {
+            Self::Copies(task, copies) | Self::Loop(task, copies) => (task, *copies),
+            Self::Signal => return,
+            Self::Late(steps) => {
+                let steps = steps.iter().enumerate();
+                return steps.for_each(|(at, step)| step.visit(&below(path, at), see));
+            }
+            Self::Otherwise(step, other)
+            | Self::Rethrow(step, other)
+            | Self::Finally(step, other) => {
                 step.visit(&below(path, 0), see);
                 return other.visit(&below(path, 1), see);
             }
@@ -157,6 +174,49 @@ pub(crate) fn of_trees(manner: Manner) -> impl Strategy<Value = Step> {
         program = body(prop_oneof![activity.clone(), child].boxed()).boxed();
     }
     program
+}
+
+/// Programs that catch failures and throw them again, clean up, and await tasks late. With [`Manner::FirstFailure`], only tasks are
+/// concurrent.
+pub(crate) fn of_handlers(manner: Manner) -> impl Strategy<Value = Step> {
+    let sometimes_failing = |kind: Kind| {
+        let counts = (
+            prop_oneof![3 => Just(1), 1 => 2..4_usize],
+            prop_oneof![3 => Just(0), 2 => 1..4_usize],
+        );
+        counts.prop_map(move |(attempts, failing)| Task {
+            kind: kind.clone(),
+            attempts,
+            failing,
+        })
+    };
+    let activity = move || sometimes_failing(Kind::Activity);
+    let single = move || {
+        prop_oneof![3 => activity(), 1 => sometimes_failing(Kind::EntityCall)].prop_map(Step::Task)
+    };
+    let leaf = prop_oneof![
+        5 => single(),
+        2 => Just(Step::Signal),
+        1 => (activity(), 2..5_usize).prop_map(|(task, copies)| Step::Copies(task, copies)),
+        1 => (activity(), 2..5_usize).prop_map(|(task, copies)| Step::Loop(task, copies)),
+    ];
+    leaf.prop_recursive(4, 16, 3, move |inner| {
+        let pair = || (inner.clone().prop_map(Box::new), inner.clone().prop_map(Box::new));
+        let begun = prop_oneof![3 => single(), 1 => child(inner.clone())].boxed();
+        let branch = match manner {
+            Manner::FirstFailure => begun.clone(),
+            Manner::WaitForAll => inner.clone(),
+        };
+        prop_oneof![
+            4 => vec(inner.clone(), 2..4).prop_map(Step::Sequence),
+            2 => vec(branch, 2..4).prop_map(Step::All),
+            1 => pair().prop_map(|(step, other)| Step::Otherwise(step, other)),
+            2 => pair().prop_map(|(step, other)| Step::Rethrow(step, other)),
+            2 => pair().prop_map(|(step, other)| Step::Finally(step, other)),
+            3 => (begun.clone(), inner.clone(), begun).prop_map(|it| Step::Late(Box::new(it.into()))),
+            2 => child(inner),
+        ]
+    })
 }
 
 fn reporting(steps: impl Strategy<Value = Step>) -> impl Strategy<Value = Step> {

@@ -208,8 +208,7 @@ impl Tree {
                     carryover: Vec::new(),
                 };
             }
-            // A rewind removes the other actions of a turn that fails, so these would happen twice.
-            actions = vec![end];
+            actions.push(end);
         }
         let answer = Answer {
             actions,

@@ -8,6 +8,7 @@ use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
 use longhaul_engine::command::{DueTimer, Undo};
 use longhaul_engine::dispatch::turn_ready;
 use longhaul_engine::history::event;
+use longhaul_engine::rewind::FromStep;
 use longhaul_engine::turn::Answer;
 use longhaul_engine::{Command, InstanceKey, Reply, Status};
 use longhaul_proto::sidecar::HistoryEvent;
@@ -18,10 +19,14 @@ use super::program::{Kind, Manner, Step, Task, below};
 use crate::support::{Cluster, decode};
 
 /// The orchestration that is rewound. Its children are named after their positions.
-const ROOT: &str = "root";
+pub(super) const ROOT: &str = "root";
 
 pub(super) struct World {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
+    /// Every run of an activity or operation, and every start of an instance, in order.
+    pub(super) runs: Vec<Run>,
+    /// Whether only the copies of a task with an even number fail.
+    pub(super) spares_odd_copies: bool,
     manner: Manner,
     programs: BTreeMap<String, Rc<Step>>,
     /// Number of attempts that fail, by name of the task.
@@ -29,6 +34,15 @@ pub(super) struct World {
     /// Attempts so far, by task and input.
     attempts: BTreeMap<(String, Option<String>), usize>,
     picks: std::vec::IntoIter<u8>,
+}
+
+/// One run of a task, a signal or an orchestration.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub(super) name: String,
+    pub(super) input: Option<String>,
+    /// `None` for the start of an orchestration.
+    pub(super) has_failed: Option<bool>,
 }
 
 /// Work that can be done next.
@@ -53,6 +67,8 @@ impl World {
         assert_eq!(cluster.create(ROOT, ROOT), Reply::Done);
         Self {
             cluster,
+            runs: Vec::new(),
+            spares_odd_copies: false,
             manner,
             programs,
             failing,
@@ -94,13 +110,8 @@ impl World {
         let Some(step) = steps.cycle().nth(pick) else {
             return self.rewind(Undo::UnhandledFailures);
         };
-        let rewind = Command::RewindFrom {
-            key: Cluster::key(ROOT),
-            execution: self.cluster.fresh(),
-            reason: None,
-            step,
-        };
-        assert_eq!(self.apply(&Cluster::key(ROOT), rewind), Reply::Done);
+        let reply = self.cluster.rewind_with(ROOT, FromStep::first(step).into());
+        assert_eq!(reply, Reply::Done);
     }
 
     /// Completes work until the orchestration has ended.
@@ -120,19 +131,47 @@ impl World {
     }
 
     /// Completes some work. If there is none, lets one second pass.
-    fn step(&mut self) {
+    pub(super) fn step(&mut self) {
         self.cluster.settle();
         let mut next = self.next();
         if next.is_empty() {
-            self.cluster.pass(Duration::from_secs(1));
-            return self.fire_timers();
+            return self.wait();
         }
         let pick = usize::from(self.picks.next().unwrap_or(0)) % next.len();
-        match next.swap_remove(pick) {
+        self.work(next.swap_remove(pick));
+    }
+
+    fn work(&mut self, next: Next) {
+        match next {
             Next::Turn(key) => self.take_turn(&key),
             Next::Activity(key, seq) => self.finish_activity(&key, seq),
             Next::Batch(key) => self.run_batch(&key),
         }
+    }
+
+    /// Completes all work, except for the activities of the instance `spared`.
+    pub(super) fn drain(&mut self, spared: Option<&str>) {
+        loop {
+            self.cluster.settle();
+            let is_spared =
+                |it: &Next| matches!(it, Next::Activity(key, _) if Some(key.id.as_str()) == spared);
+            let mut instances = self
+                .cluster
+                .partitions
+                .iter()
+                .flat_map(|it| it.instances.values());
+            let has_timers = instances.any(|it| !it.timers.is_empty());
+            match self.next().into_iter().find(|it| !is_spared(it)) {
+                Some(next) => self.work(next),
+                None if has_timers => self.wait(),
+                None => return,
+            }
+        }
+    }
+
+    fn wait(&mut self) {
+        self.cluster.pass(Duration::from_secs(1));
+        self.fire_timers();
     }
 
     fn next(&self) -> Vec<Next> {
@@ -151,9 +190,16 @@ impl World {
         next
     }
 
-    fn take_turn(&mut self, key: &InstanceKey) {
+    pub(super) fn take_turn(&mut self, key: &InstanceKey) {
         let turn = self.cluster.take(key.id.as_str()).expect("ready");
         let name = &turn.context.name;
+        if turn.context.history_events == 0 {
+            self.runs.push(Run {
+                name: name.to_string(),
+                input: None,
+                has_failed: None,
+            });
+        }
         let actions = decide(&self.programs[&**name], name, self.manner, &turn);
         let answer = Answer {
             actions,
@@ -168,8 +214,9 @@ impl World {
             panic!("an activity has its TaskScheduled event");
         };
         let (now, id) = (self.cluster.now, activity.task_id);
+        let failure = failure_of(&it.name);
         let event = match self.fails(it.name, it.input) {
-            true => event::task_failed(now, id, &event::failure_details("Error", "no luck")),
+            true => event::task_failed(now, id, &failure),
             false => event::task_completed(now, id, None),
         };
         let complete = Command::CompleteActivity {
@@ -185,12 +232,14 @@ impl World {
         let batch = self.cluster.take_batch(key.id.as_str()).expect("ready");
         let mut results = Vec::new();
         for event in &batch.events {
-            let fails = match decode(event).event_type {
-                Some(EventType::EntityOperationCalled(it)) => self.fails(it.operation, it.input),
-                _ => false,
+            let (name, input) = match decode(event).event_type {
+                Some(EventType::EntityOperationCalled(it)) => (it.operation, it.input),
+                Some(EventType::EntityOperationSignaled(it)) => (it.operation, it.input),
+                other => panic!("{other:?} is no operation"),
             };
-            results.push(match fails {
-                true => OperationResult::Failed(event::failure_details("Error", "no luck")),
+            let failure = failure_of(&name);
+            results.push(match self.fails(name, input) {
+                true => OperationResult::Failed(failure),
                 false => OperationResult::Completed(None),
             });
         }
@@ -207,9 +256,19 @@ impl World {
     /// Returns whether another attempt fails.
     fn fails(&mut self, task: String, input: Option<String>) -> bool {
         let failing = self.failing.get(&task).copied().unwrap_or(0);
-        let attempts = self.attempts.entry((task, input)).or_default();
+        let is_spared = self.spares_odd_copies && matches!(input.as_deref(), Some("1" | "3"));
+        let attempts = self
+            .attempts
+            .entry((task.clone(), input.clone()))
+            .or_default();
         *attempts += 1;
-        *attempts <= failing
+        let fails = *attempts <= failing && !is_spared;
+        self.runs.push(Run {
+            name: task,
+            input,
+            has_failed: Some(fails),
+        });
+        fails
     }
 
     fn fire_timers(&mut self) {
@@ -231,4 +290,8 @@ impl World {
         let home = self.cluster.home(key);
         self.cluster.apply(home, command).reply
     }
+}
+
+fn failure_of(task: &str) -> bytes::Bytes {
+    event::failure_details("Error", &format!("no luck in {task}!"))
 }

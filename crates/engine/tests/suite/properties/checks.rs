@@ -39,6 +39,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
         if let Some(old) = old {
             history_only_grows(before, after, key, old, instance);
             rewinding_removes_failures_alone(before, key, old, instance, &history);
+            reopening_removes_the_termination_alone(before, key, old, instance, &history);
             episode_is_a_prefix_of_the_inbox(before, after, key, old, instance, command);
             late_events_are_kept(before, key, old, instance, command);
         }
@@ -62,6 +63,7 @@ fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply)
         | Reply::Stale
         | Reply::NotEnded(_)
         | Reply::NotFailed(_)
+        | Reply::NotRewound(_)
         | Reply::Refused => true,
     };
     if refused {
@@ -93,7 +95,7 @@ fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
         assert!(instance.timers.is_empty());
         for message in &instance.inbox.head {
             let kind = kind_name(&decode(&message.event));
-            assert_eq!(instance.status, Status::Failed);
+            assert!(instance.status == Status::Failed || kind != "EventRaised");
             assert!(matches!(
                 kind,
                 "TaskCompleted" | "EntityOperationCompleted" | "EventRaised"
@@ -224,11 +226,12 @@ fn rewinding_removes_failures_alone(
     }
     let mut old_history = self::history(before, key);
     if before.partition.level.has(Feature::RewindEndsSuspension) {
-        let is_resumption = |it: &HistoryEvent| kind_name(it) == "ExecutionResumed";
-        let resumed = old_history.iter().rposition(is_resumption);
-        let mut rest = old_history.split_off(resumed.unwrap_or(0));
-        rest.retain(|it| kind_name(it) != "ExecutionSuspended");
-        old_history.append(&mut rest);
+        drop_open_suspensions(&mut old_history);
+    }
+    // A failed instance loses a termination that came too late for it if it is reopened.
+    let is_termination = |it: &HistoryEvent| kind_name(it) == "ExecutionTerminated";
+    if before.partition.level.has(Feature::RewindOptions) && !history.iter().any(is_termination) {
+        old_history.retain(|it| !is_termination(it));
     }
     let (last, kept) = history.split_last().expect("not empty");
     assert_eq!(kind_name(last), "ExecutionRewound");
@@ -251,6 +254,39 @@ fn rewinding_removes_failures_alone(
     );
     assert_eq!(new.execution.as_str(), started_as(history), "{key:?}");
     assert!(new.created_at == old.created_at && new.input == old.input && new.tags == old.tags);
+}
+
+/// SYS-21: a terminated instance that is reopened keeps all its steps and results. It only loses its end, its terminations, a
+/// suspension that has not ended, and the unlocks of its last turn.
+fn reopening_removes_the_termination_alone(
+    before: &MemTables,
+    key: &InstanceKey,
+    old: &Instance,
+    new: &Instance,
+    history: &[HistoryEvent],
+) {
+    if old.status != Status::Terminated || !new.replay_pending || new.turns != old.turns + 1 {
+        return;
+    }
+    let (mut expected, mut found) = (self::history(before, key), history.to_vec());
+    drop_open_suspensions(&mut expected);
+    expected.retain(|it| !matches!(kind_name(it), "ExecutionCompleted" | "ExecutionTerminated"));
+    assert_eq!(
+        found.pop().as_ref().map(kind_name),
+        Some("ExecutionRewound")
+    );
+    for events in [&mut expected, &mut found] {
+        events.retain(|it| !matches!(kind_name(it), "ExecutionStarted" | "EntityUnlockSent"));
+    }
+    assert_eq!(found, expected, "{key:?}");
+}
+
+fn drop_open_suspensions(history: &mut Vec<HistoryEvent>) {
+    let is_resumption = |it: &HistoryEvent| kind_name(it) == "ExecutionResumed";
+    let resumed = history.iter().rposition(is_resumption);
+    let mut rest = history.split_off(resumed.unwrap_or(0));
+    rest.retain(|it| kind_name(it) != "ExecutionSuspended");
+    history.append(&mut rest);
 }
 
 /// Returns the places of the timers that were created in the turn of a failure, as a retry policy does.
@@ -360,7 +396,18 @@ fn episode_is_a_prefix_of_the_inbox(
     assert_eq!(time(added[0].timestamp), turn.started_at);
     let (seen, facts) = added[1..].split_at(consumed.len());
     assert_eq!(seen, consumed);
-    assert_eq!(facts, decode_framed(turn.facts.clone()));
+    let mut decided = decode_framed(turn.facts.clone());
+    // A child that is taken over after a rewind is recorded as it was first started.
+    let withdrawn = old.handover.iter().flat_map(|it| &it.withdrawn);
+    let withdrawn: Vec<_> = withdrawn.map(|it| decode(&it.event).event_type).collect();
+    for (decided, fact) in decided.iter_mut().zip(facts) {
+        if kind_name(decided) == "SubOrchestrationInstanceCreated"
+            && withdrawn.contains(&fact.event_type)
+        {
+            (decided.event_type, decided.timestamp) = (fact.event_type.clone(), fact.timestamp);
+        }
+    }
+    assert_eq!(facts, decided);
     assert_eq!(facts.len(), turn.fact_count as usize);
     if !new.status.is_terminal() {
         let kept: Vec<_> = new.inbox.head.iter().take(rest.len()).collect();

@@ -116,6 +116,8 @@ impl World {
         for tables in &self.cluster.partitions {
             assert!(tables.outbox.is_empty());
             for (key, instance) in &tables.instances {
+                let handover = instance.handover.as_ref();
+                assert!(handover.is_none_or(|it| it.unchecked_calls.is_empty()));
                 if instance.status.is_terminal() {
                     assert!(instance.activities.is_empty());
                     continue;

@@ -9,8 +9,10 @@ use longhaul_engine::dispatch::{Turn, turn_ready};
 use longhaul_engine::effects::Outcome;
 use longhaul_engine::history::event;
 use longhaul_engine::message::Message;
+use longhaul_engine::rewind::{self, RewindOptions};
 use longhaul_engine::turn::{Answer, decide};
 use longhaul_engine::{Command, InstanceKey, Reply, RequestId, Status};
+use longhaul_types::Feature;
 use longhaul_types::{ExecutionId, Timestamp};
 
 use super::hints::Hints;
@@ -137,6 +139,10 @@ impl World {
                 pick,
                 how: Management::Rewind,
             } => self.rewind(*pick),
+            Step::Manage {
+                pick,
+                how: Management::Reopen,
+            } => self.reopen(*pick),
             Step::Manage { pick, how } => self.manage(&self.some_instance(*pick), *how),
             Step::Signal {
                 pick,
@@ -348,6 +354,23 @@ impl World {
         self.manage(&key, Management::Rewind);
     }
 
+    /// Reopens an instance, mostly a completed or terminated one, if the partitions know that command.
+    fn reopen(&mut self, pick: usize) {
+        let partitions = &self.cluster.partitions;
+        if !partitions[0].partition.level.has(Feature::RewindOptions) {
+            return;
+        }
+        let all = partitions.iter().flat_map(|tables| &tables.instances);
+        let ended =
+            all.filter(|(_, it)| matches!(it.status, Status::Completed | Status::Terminated));
+        let ended: Vec<InstanceKey> = ended.map(|(key, _)| key.clone()).collect();
+        let key = match pick_from(&ended, pick) {
+            Some(key) if pick >= RARE_PICKS => key.clone(),
+            _ => self.some_instance(pick),
+        };
+        self.manage(&key, Management::Reopen);
+    }
+
     fn manage(&mut self, key: &InstanceKey, how: Management) {
         let execution = self.cluster.fresh();
         let now = self.cluster.now;
@@ -358,6 +381,26 @@ impl World {
                 reason: None,
                 undo: Undo::UnhandledFailures,
             },
+            Management::Reopen => {
+                // A completed instance runs again from its last step.
+                let id = key.id.as_str();
+                let has_completed = self
+                    .cluster
+                    .instance(id)
+                    .is_some_and(|it| it.status == Status::Completed);
+                let step =
+                    has_completed.then(|| rewind::steps(&self.cluster.subject(id).events).pop());
+                Command::RewindWith {
+                    key: key.clone(),
+                    execution,
+                    reason: None,
+                    options: Box::new(RewindOptions {
+                        from: step.flatten().map(|it| it.as_start()),
+                        reopen: true,
+                        if_execution: None,
+                    }),
+                }
+            }
             Management::Restart => Command::Restart {
                 key: key.clone(),
                 execution,

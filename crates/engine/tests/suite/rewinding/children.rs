@@ -3,14 +3,11 @@
 use bytes::Bytes;
 use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
 use longhaul_engine::command::{PurgeTarget, Undo};
-use longhaul_engine::dispatch::committed_history;
-use longhaul_engine::history::{Frames, event};
+use longhaul_engine::history::event;
 use longhaul_engine::lists::InlineLimit;
+use longhaul_engine::rewind::{ChildFate, Restart, RewindOptions};
 use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
-use longhaul_engine::{
-    ChildFate, Command, FeatureLevel, InstanceView, Reply, Restart, Status, late_activities,
-    plan_rewind,
-};
+use longhaul_engine::{Command, FeatureLevel, InstanceView, Reply, Status};
 
 use crate::support::{Cluster, START, decode, kind_name};
 
@@ -133,12 +130,7 @@ fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static
 /// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
 fn fate(cluster: &mut Cluster) -> ChildFate {
     let (parent, child) = (Cluster::key(PARENT), Cluster::key(CHILD));
-    let tables = &mut cluster.partitions[0];
-    let runs = committed_history(tables, &parent)
-        .expect("readable")
-        .expect("exists");
-    let events: Result<Vec<Bytes>, _> = runs.into_iter().flat_map(Frames::new).collect();
-    let plan = plan_rewind(&events.expect("whole"), None, &[], tables.partition.level);
+    let plan = cluster.plan(PARENT, &RewindOptions::default());
     let before = cluster
         .instance(CHILD)
         .map(|it| InstanceView::of(&child, it));
@@ -160,7 +152,9 @@ fn fate(cluster: &mut Cluster) -> ChildFate {
         ["SubOrchestrationInstanceFailed"],
     );
     let is_true = match fate {
-        ChildFate::Rewound => !is_untouched && after.replay_pending && is_awaited,
+        ChildFate::Rewound | ChildFate::Reopened => {
+            !is_untouched && after.replay_pending && is_awaited
+        }
         ChildFate::StartsAgain(_) => !is_untouched && after.status == Status::Pending && is_awaited,
         ChildFate::Continues => is_untouched && is_awaited && told.is_empty(),
         ChildFate::GivesResult => is_untouched && told == completed,
@@ -360,8 +354,9 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
     };
     apply(&mut cluster, Command::CompleteBatch(complete));
     assert!(cluster.take(PARENT).is_none() && cluster.live(PARENT).inbox.spilled.is_some());
-    let late = late_activities(&mut cluster.partitions[0], &Cluster::key(PARENT));
-    assert_eq!(late.expect("readable"), [2, 3]);
+    let leftovers = cluster.subject(PARENT).leftovers;
+    assert_eq!(leftovers.late_activities, [2, 3]);
+    assert_eq!(leftovers.late_calls.len(), 1);
 
     rewind(&mut cluster, PARENT);
     assert!(cluster.take_batch(ENTITY).is_none());
@@ -419,18 +414,13 @@ fn kept_of_late_results(count: i32, bytes: usize, early: i32) -> usize {
         apply(&mut cluster, complete);
     }
 
-    let tables = &mut cluster.partitions[0];
-    let late = late_activities(tables, &key).expect("readable");
-    let runs = committed_history(tables, &key).expect("readable");
-    let runs = runs.expect("exists").into_iter();
-    let events: Result<Vec<Bytes>, _> = runs.flat_map(Frames::new).collect();
-    let plan = plan_rewind(&events.expect("whole"), None, &late, FeatureLevel::CURRENT);
+    let plan = cluster.plan(PARENT, &RewindOptions::default());
     let plan = plan.expect("no step is named");
 
     rewind(&mut cluster, PARENT);
     let parent = cluster.live(PARENT);
     let (kept, again) = (parent.inbox.len(), parent.activities.len());
-    assert_eq!((plan.kept, plan.activities.len()), (kept, again));
+    assert_eq!((plan.kept, plan.repeats.len()), (kept, again));
     assert_eq!(kept + again, count as usize);
     assert_eq!(kept_at_end, kept.min(early as usize));
     kept

@@ -97,6 +97,7 @@ fn of_clients() -> BoxedStrategy<Step> {
         4 => (pick(), any::<bool>())
             .prop_map(|(pick, recurse)| Step::Terminate { pick, recurse }),
         3 => manage(Management::Rewind),
+        3 => manage(Management::Reopen),
         2 => manage(Management::Restart),
         1 => manage(Management::ForceTerminate),
         1 => manage(Management::Purge),
@@ -216,6 +217,7 @@ pub(crate) fn failures() -> BoxedStrategy<Step> {
         5 => of_workers(move || work_of(choice()).boxed()),
         2 => fails.prop_map(|(pick, fails)| Step::FinishTask { pick, fails }),
         3 => pick().prop_map(|pick| Step::Manage { pick, how: Management::Rewind }),
+        1 => pick().prop_map(|pick| Step::Manage { pick, how: Management::Reopen }),
         3 => of_the_world(),
         1 => of_clients(),
     ]
@@ -336,6 +338,7 @@ fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> 
         3 => start(),
         4 => pick().prop_map(|pick| Step::Raise { pick }),
         4 => pick().prop_map(|pick| Step::Manage { pick, how: Management::Rewind }),
+        2 => pick().prop_map(|pick| Step::Manage { pick, how: Management::Reopen }),
         3 => of_clients(),
         1 => pick().prop_map(|pick| Step::TakeTurn { pick }),
         22 => (pick(), work).prop_map(|(pick, work)| Step::Turn { pick, work }),

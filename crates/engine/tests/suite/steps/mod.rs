@@ -131,6 +131,8 @@ pub(crate) enum Step {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Management {
     Rewind,
+    /// Rewind it even if it has not failed.
+    Reopen,
     Restart,
     ForceTerminate,
     ForceTurn,

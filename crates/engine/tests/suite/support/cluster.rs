@@ -8,8 +8,10 @@ use longhaul_engine::batch::{self, BatchAnswer, BatchContext, Verdict, take_batc
 use longhaul_engine::command::{Batch, CreateInstance, ReusePolicy};
 use longhaul_engine::dispatch::{self, Turn};
 use longhaul_engine::effects::Outcome;
+use longhaul_engine::history::Frames;
 use longhaul_engine::mem::MemTables;
-use longhaul_engine::message::Creation;
+use longhaul_engine::message::{Creation, Message, MessageBody};
+use longhaul_engine::rewind::{self, Obstacle, RewindOptions, RewindPlan, Subject};
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::turn::{Action, Answer, Decided, decide};
 use longhaul_engine::{Command, Entity, Instance, InstanceKey, Reply, Tables, apply};
@@ -193,6 +195,55 @@ impl Cluster {
         let home = self.home(&key);
         let runs = dispatch::committed_history(&mut self.partitions[home], &key).expect("readable");
         runs.unwrap_or_default()
+    }
+
+    /// Returns the state on which a rewind of the instance depends.
+    pub(crate) fn subject(&mut self, id: &str) -> Subject {
+        let key = Self::key(id);
+        let (runs, home) = (self.history_runs(id), self.home(&key));
+        let events: Result<Vec<Bytes>, _> = runs.into_iter().flat_map(Frames::new).collect();
+        Subject {
+            status: self.live(id).effective_status(),
+            events: events.expect("whole"),
+            leftovers: rewind::leftovers(&mut self.partitions[home], &key).expect("readable"),
+            late_events: self.live(id).late_events,
+        }
+    }
+
+    /// Returns what a rewind of the instance would do now.
+    pub(crate) fn plan(
+        &mut self,
+        id: &str,
+        options: &RewindOptions,
+    ) -> Result<RewindPlan, Obstacle> {
+        let level = self.partitions[0].partition.level;
+        rewind::plan(&self.subject(id), options, level, self.now)
+    }
+
+    /// Rewinds the instance with these options.
+    pub(crate) fn rewind_with(&mut self, id: &str, options: RewindOptions) -> Reply {
+        let key = Self::key(id);
+        let (home, execution) = (self.home(&key), self.fresh());
+        let rewind = Command::RewindWith {
+            key,
+            execution,
+            reason: None,
+            options: Box::new(options),
+        };
+        self.apply(home, rewind).reply
+    }
+
+    /// Terminates the instance without a last turn, as the CLI and batch jobs do.
+    pub(crate) fn terminate_at_once(&mut self, id: &str, recurse: bool) {
+        let target = Self::key(id);
+        let home = self.home(&target);
+        let body = MessageBody::Terminate {
+            output: None,
+            recurse,
+            only_child_of: None,
+            at_once: true,
+        };
+        self.apply(home, Command::Send(Box::new(Message { target, body })));
     }
 
     /// Returns the events in the instance's inbox.

@@ -10,6 +10,7 @@ use crate::support::{decode, event_text, failure, failure_text, quoted, time_tex
 pub(crate) fn reply(reply: &Reply) -> String {
     match reply {
         Reply::Moved => "moved".into(),
+        Reply::NotRewound(obstacle) => format!("not rewound, {obstacle:?}"),
         Reply::Done | Reply::Replaced => "done".to_owned(),
         Reply::NotFound => "not found".to_owned(),
         Reply::AlreadyExists(is) => format!("already exists, {}", status(*is)),
@@ -140,6 +141,15 @@ pub(crate) fn message(message: &Message) -> String {
             format!("answer to {execution}: {}", event_text(&decode(event)))
         }
         MessageBody::LockGranted(section) => format!("granted {}", self::section(section)),
+        MessageBody::CheckCall(call) => format!("check {}", operation(&call.operation)),
+        MessageBody::CallChecked { call, is_pending } => {
+            let state = if *is_pending {
+                "pending"
+            } else {
+                "not pending"
+            };
+            format!("{state}: {}", operation(&call.operation))
+        }
     };
     format!("{} <- {body}", message.target.id)
 }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use longhaul_engine::history::Frames;
 use longhaul_engine::query::EntityView as EngineEntityView;
+use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::{InstanceView as EngineView, Reply as EngineReply, Status as EngineStatus};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, ParentInstanceInfo, TaskFailureDetails};
@@ -39,6 +40,10 @@ pub(super) fn reply(reply: &EngineReply) -> Reply {
         EngineReply::Stale => Reply::Stale,
         EngineReply::NotEnded(it) => Reply::NotEnded(status(it)),
         EngineReply::NotFailed(it) => Reply::NotFailed(status(it)),
+        EngineReply::NotRewound(Obstacle::Open(it)) => Reply::NotEnded(status(it)),
+        EngineReply::NotRewound(Obstacle::NeedsStep) => Reply::NeedsStep,
+        EngineReply::NotRewound(Obstacle::NeverRan) => Reply::NeverRan,
+        EngineReply::NotRewound(other) => panic!("the model does not describe {other:?}"),
         EngineReply::Refused => Reply::Refused,
         EngineReply::Purged { count, live } => Reply::Purged { count, live },
         EngineReply::Moved | EngineReply::Received { .. } => panic!("not a reply for clients"),

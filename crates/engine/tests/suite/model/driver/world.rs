@@ -8,6 +8,7 @@ use longhaul_engine::command::{CreateInstance, DueOperation, PurgeTarget, ReuseP
 use longhaul_engine::history::entity_event::{OperationText, operation_signaled};
 use longhaul_engine::history::event::{INBOUND, event_raised};
 use longhaul_engine::message::Creation;
+use longhaul_engine::rewind::RewindOptions;
 use longhaul_types::{InstanceId, Timestamp};
 
 use super::engine::{home, key};
@@ -217,7 +218,9 @@ impl World {
         let id = self.some_instance(pick);
         let text = self.spelled(&id);
         match how {
-            Management::Rewind => self.rewind(pick),
+            Management::Rewind => self.rewind(pick, Status::Failed),
+            Management::Reopen if !self.model.reopens() => Ok(()),
+            Management::Reopen => self.rewind(pick, Status::Terminated),
             Management::Restart => {
                 let execution = self.engine.fresh();
                 let seen = self.engine.ask(&text, |key| Command::Restart {
@@ -243,12 +246,13 @@ impl World {
         }
     }
 
-    /// Rewinds an instance, mostly a failed one, if the model describes the outcome. If children are rewound, too, all
-    /// messages are delivered before the next step.
-    fn rewind(&mut self, pick: usize) -> Result<(), Difference> {
+    /// Rewinds an instance, mostly one with the status `wanted`, if the model describes the outcome. Asks to reopen it unless that
+    /// status is `Failed`. If children are rewound, too, all messages are delivered before the next step.
+    fn rewind(&mut self, pick: usize, wanted: Status) -> Result<(), Difference> {
+        let reopen = wanted != Status::Failed;
         let mut ids = self.model.instance_ids();
-        if ids.iter().any(|id| self.has_failed(id)) && !pick.is_multiple_of(8) {
-            ids.retain(|id| self.has_failed(id));
+        if ids.iter().any(|id| self.has_status(id, wanted)) && !pick.is_multiple_of(8) {
+            ids.retain(|id| self.has_status(id, wanted));
         }
         let Some(id) = pick_from(&ids, pick) else {
             return Ok(());
@@ -257,17 +261,30 @@ impl World {
         if has_children {
             self.deliver_all()?;
         }
-        if self.has_failed(&id) && !self.model.describes_rewind_of(&id) {
+        let is_accepted = self.has_status(&id, Status::Failed) || self.has_status(&id, wanted);
+        if is_accepted && !self.model.describes_rewind_of(&id) {
             return Ok(());
         }
         let (text, execution) = (self.spelled(&id), self.engine.fresh());
-        let seen = self.engine.ask(&text, |key| Command::Rewind {
-            key,
-            execution,
-            reason: Some("again".into()),
-            undo: Undo::UnhandledFailures,
+        let reason = Some("again".into());
+        let seen = self.engine.ask(&text, |key| match reopen {
+            false => Command::Rewind {
+                key,
+                execution,
+                reason,
+                undo: Undo::UnhandledFailures,
+            },
+            true => Command::RewindWith {
+                key,
+                execution,
+                reason,
+                options: Box::new(RewindOptions {
+                    reopen,
+                    ..RewindOptions::default()
+                }),
+            },
         });
-        let expected = self.model.rewind(&id, Some("again".to_owned()));
+        let expected = self.model.rewind(&id, Some("again".to_owned()), reopen);
         told(self, &expected, &seen)?;
         match has_children {
             true => self.deliver_all(),
@@ -275,9 +292,10 @@ impl World {
         }
     }
 
-    fn has_failed(&self, id: &str) -> bool {
-        let view = self.model.view(id);
-        view.is_some_and(|view| view.status == Status::Failed)
+    fn has_status(&self, id: &str, status: Status) -> bool {
+        self.model
+            .view(id)
+            .is_some_and(|view| view.status == status)
     }
 
     fn purge(&mut self, id: &str) -> Result<(), Difference> {

@@ -77,6 +77,18 @@ impl Model {
         }
     }
 
+    /// Ends an instance at once if a termination waits for it.
+    pub(super) fn end_if_terminating(&mut self, id: &str) {
+        let mut inbox = self.instances[id].inbox.iter();
+        let waiting = inbox.find(|it| matches!(it.event.what, What::ExecutionTerminated { .. }));
+        if let Some(event) = waiting.map(|it| it.event.clone())
+            && let What::ExecutionTerminated { input, recurse } = event.what.clone()
+        {
+            self.terminate_children(id, &[event]);
+            self.end_by_force(id, input, recurse);
+        }
+    }
+
     /// Ends an instance that has taken a termination in its turn, if its worker has not.
     pub(super) fn end_if_terminated(&mut self, id: &str, taken: &[Event]) {
         let output = taken.iter().find_map(|event| match &event.what {
@@ -175,6 +187,7 @@ impl Model {
         };
         let events = terminated.into_iter().chain([completed]);
         instance.history.extend(events.map(Event::inbound));
+        instance.turns += 1;
         instance.status = Status::Terminated;
         instance.output = output;
         self.after_the_end(id);

@@ -41,6 +41,10 @@ pub(super) struct Instance {
     pub(super) inbox: VecDeque<Pending>,
     /// Whether a turn is due even if the inbox is empty, because the instance was rewound.
     pub(super) replay_pending: bool,
+    /// Number of committed turns and forced ends.
+    pub(super) turns: u64,
+    /// The signals and events of the turn that failed, which the first turn after the rewind does not send again.
+    pub(super) withdrawn: Vec<What>,
     /// The history of this generation.
     pub(super) history: Vec<Event>,
     /// Changes whenever a leased turn becomes stale.
@@ -235,6 +239,8 @@ impl Model {
             request: beginning.request,
             inbox: VecDeque::new(),
             replay_pending: false,
+            turns: 0,
+            withdrawn: Vec::new(),
             history: Vec::new(),
             episode: self.number(),
             clock: None,

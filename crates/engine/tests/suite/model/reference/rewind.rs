@@ -2,6 +2,9 @@
 //!
 //! The failures that ended the orchestration are removed from its history. Results and handled failures stay. The
 //! orchestrator schedules failed activities again, and failed children are rewound, too.
+//!
+//! If the client asks to reopen the instance, a terminated one is accepted as well. It only loses its termination, and its
+//! terminated children continue in the same way.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -14,7 +17,7 @@ use super::orchestrations::{Beginning, Instance, Pending};
 use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
-use crate::model::values::{Event, Failure, Id, Reply, Status, Text, What};
+use crate::model::values::{Event, Failure, Id, Reply, Request, Status, Text, What};
 
 /// Message of a rewound parent to a child that it waits for.
 pub(super) struct RewoundChild {
@@ -29,36 +32,53 @@ pub(super) struct RewoundChild {
     old_task: i32,
     /// Whether the parent's history had the child's failure.
     failed: bool,
+    /// Whether the child continues if it was terminated.
+    reopen: bool,
 }
 
 impl Model {
-    pub(crate) fn rewind(&mut self, id: &str, reason: Text) -> Reply {
+    pub(crate) fn rewind(&mut self, id: &str, reason: Text, reopen: bool) -> Reply {
         let Some(instance) = self.instances.get(id) else {
             return Reply::NotFound;
         };
-        if instance.status != Status::Failed {
-            return Reply::NotFailed(instance.visible_status());
+        match instance.status {
+            Status::Failed => {}
+            _ if !reopen => return Reply::NotFailed(instance.visible_status()),
+            _ if instance.is_live() => return Reply::NotEnded(instance.visible_status()),
+            Status::Terminated if instance.turns == 1 => return Reply::NeverRan,
+            Status::Terminated => {}
+            _ => return Reply::NeedsStep,
         }
-        self.go_back(id, reason);
+        self.go_back(id, reason, reopen);
         self.settle();
         Reply::Done
     }
 
     /// Continues the instance under a new execution. A turn is due even without a message. The instance waits again for
     /// timers that have not fired, and for children without a result.
-    fn go_back(&mut self, id: &str, reason: Text) {
+    fn go_back(&mut self, id: &str, reason: Text, reopen: bool) {
         let (now, execution, episode) = (self.now, self.made_up(), self.number());
-        let undone = self.undone(&self.instances[id].history);
+        let undone = self.undone(&self.instances[id]);
         let keeps_children = self.keeps_children();
         let ends_suspension = self.level >= FeatureLevel::V0_5;
+        let withdraws = self.reopens();
+        let ends_termination = reopen && !self.slips(Slip::ReopeningKeepsTerminations);
         let instance = self.instance(id);
         let old_history = instance.history.clone();
+        if withdraws {
+            let removed = undone.places.iter().map(|place| &old_history[*place].what);
+            instance.withdrawn.extend(removed.filter_map(as_message));
+        }
         let failed_children = failed_children(&instance.history, &undone.places);
         let children = waited_for(&undone.without(&instance.history));
         let old_execution = std::mem::replace(&mut instance.execution, execution);
         instance.history = undone.rest(&instance.history);
         if ends_suspension {
             drop_open_suspensions(&mut instance.history);
+        }
+        if ends_termination {
+            let is_termination = |it: &Event| matches!(it.what, What::ExecutionTerminated { .. });
+            instance.history.retain(|it| !is_termination(it));
         }
         for event in &mut instance.history {
             if let What::ExecutionStarted(started) = &mut event.what {
@@ -88,7 +108,7 @@ impl Model {
             let failed = failed_children.contains(&action)
                 && (!keeps_children || has_failed_itself(&old_history, &created));
             let ids = (action, undone.new_id(action));
-            self.wait_again(id, ids, created, &old_execution, &reason, failed);
+            self.wait_again(id, ids, created, &old_execution, (&reason, reopen), failed);
         }
     }
 
@@ -119,7 +139,23 @@ impl Model {
         self.level >= FeatureLevel::V0_4
     }
 
-    fn undone(&self, history: &[Event]) -> Undone {
+    /// Returns whether the rules of release 0.5 hold: instances can be reopened, and a rewind repeats no signals.
+    pub(crate) fn reopens(&self) -> bool {
+        self.level >= FeatureLevel::V0_5
+    }
+
+    /// Returns whether a decision repeats a signal or an event of the turn that failed, and forgets that one.
+    pub(super) fn was_withdrawn(&mut self, id: &str, decided: &What) -> bool {
+        let (withdrawn, message) = (&mut self.instance(id).withdrawn, as_message(decided));
+        let place = withdrawn.iter().position(|it| Some(it) == message.as_ref());
+        place.map(|it| withdrawn.remove(it)).is_some()
+    }
+
+    fn undone(&self, instance: &Instance) -> Undone {
+        if instance.status != Status::Failed {
+            return Undone::default();
+        }
+        let history = &instance.history;
         let follows_timers = self.is_upgraded() && !self.slips(Slip::RewindKeepsLastTimers);
         let mut undone = undone(history, follows_timers);
         if self.slips(Slip::RewindKeepsFailures) {
@@ -137,7 +173,7 @@ impl Model {
 
     /// Returns the children that a rewind of the instance waits for again.
     fn children_after_rewind(&self, instance: &Instance) -> Vec<Id> {
-        let kept = self.undone(&instance.history).without(&instance.history);
+        let kept = self.undone(instance).without(&instance.history);
         let children = waited_for(&kept);
         children.iter().map(|(_, it)| child_id(it)).collect()
     }
@@ -148,7 +184,7 @@ impl Model {
         (old_task, task): (i32, i32),
         created: What,
         old_execution: &str,
-        reason: &Text,
+        (reason, reopen): (&Text, bool),
         failed: bool,
     ) {
         let What::ChildCreated {
@@ -192,6 +228,7 @@ impl Model {
             old_execution: old_execution.to_owned(),
             old_task,
             failed,
+            reopen,
         });
         self.send(id, &child, says);
     }
@@ -214,15 +251,25 @@ impl Model {
             it.parent.instance == parent.instance
                 && (is_linked || keeps_children && child.failed && is_free)
         });
+        if is_ours && child.reopen {
+            self.end_if_terminating(id);
+        }
+        let record = self.instance(id);
         let (live, status) = (record.is_live(), record.status);
+        let is_revived = child.reopen && status == Status::Terminated;
         let is_known = live
             || status == Status::Failed
             || !child.failed
+            || is_revived
             || keeps_children && status == Status::Completed;
-        if is_ours && is_known {
+        if is_ours && is_revived && record.turns == 1 {
+            self.replace(id, child.beginning);
+        } else if is_ours && is_known {
             record.parent = Some(child.link);
             match status {
-                Status::Failed => self.go_back(id, child.reason),
+                _ if is_revived || status == Status::Failed => {
+                    self.go_back(id, child.reason, child.reopen);
+                }
                 _ if live => {}
                 _ => self.tell_parent(id),
             }
@@ -246,7 +293,8 @@ impl Model {
     }
 
     /// Returns whether the model describes everything that a rewind of the instance causes. It does not if an instance
-    /// has activities or calls without a result, critical sections, or several starts of one child.
+    /// has activities or calls without a result, critical sections, several starts of one child, or a child that the turn
+    /// that failed has started.
     pub(crate) fn describes_rewind_of(&self, id: &str) -> bool {
         let (mut seen, mut open) = (BTreeSet::new(), vec![id.to_owned()]);
         while let Some(id) = open.pop() {
@@ -255,12 +303,31 @@ impl Model {
             };
             let children = self.children_after_rewind(instance);
             let distinct: BTreeSet<&Id> = children.iter().collect();
-            if distinct.len() < children.len() || !is_plain(instance) || !seen.insert(id) {
+            let mut removed = self.undone(instance).places.into_iter();
+            let withdraws_child = self.reopens()
+                && removed.any(|it| matches!(instance.history[it].what, What::ChildCreated { .. }));
+            if distinct.len() < children.len()
+                || !is_plain(instance)
+                || withdraws_child
+                || !seen.insert(id)
+            {
                 return false;
             }
             open.extend(children);
         }
         true
+    }
+}
+
+/// Returns a signal or a sent event in a form that is equal for its repetition.
+fn as_message(what: &What) -> Option<What> {
+    match what {
+        What::EventSent { .. } => Some(what.clone()),
+        What::Operation(request) if request.caller.is_none() => Some(What::Operation(Request {
+            id: String::new(),
+            ..request.clone()
+        })),
+        _ => None,
     }
 }
 

@@ -39,6 +39,8 @@ pub(crate) enum Slip {
     RewindKeepsLastTimers,
     /// Actions after a timer that a rewind removes keep their ids.
     RewindLeavesGapsInIds,
+    /// A reopened instance keeps its termination in the history.
+    ReopeningKeepsTerminations,
     /// A failed instance drops external events.
     LateEventsAreForgotten,
     /// A child does not inherit tags.
@@ -50,7 +52,7 @@ pub(crate) enum Slip {
 }
 
 impl Slip {
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::RepeatedSignalsCount,
         Self::EventsArriveTwice,
         Self::LocksOutliveTheirOwner,
@@ -69,6 +71,7 @@ impl Slip {
         Self::RewindForgetsWhatWasHandled,
         Self::RewindKeepsLastTimers,
         Self::RewindLeavesGapsInIds,
+        Self::ReopeningKeepsTerminations,
         Self::LateEventsAreForgotten,
         Self::ChildrenForgetTags,
         Self::PartialBatchesLoseTheRest,

@@ -115,11 +115,16 @@ impl Model {
             what: What::OrchestratorStarted,
         });
         instance.history.extend(taken.iter().cloned());
+        instance.turns += 1;
         instance.clock = Some(started);
         instance.updated = now;
         instance.status = status_after(instance.status, &taken);
         instance.set_custom_status(answer.custom_status.as_deref());
         self.act(id, answer, &taken);
+        let instance = self.instance(id);
+        if !matches!(instance.status, Status::Failed | Status::Terminated) {
+            instance.withdrawn.clear();
+        }
         self.end_if_terminated(id, &taken);
         let episode = self.number();
         if let Some(instance) = self.instances.get_mut(id) {
@@ -217,7 +222,7 @@ impl Model {
                     name: name.clone(),
                     input: input.clone(),
                 });
-                record(
+                let sent = record(
                     self,
                     What::EventSent {
                         to: to.clone(),
@@ -225,7 +230,7 @@ impl Model {
                         input,
                     },
                 );
-                if may_be_an_instance(&to) {
+                if !self.was_withdrawn(id, &sent.what) && may_be_an_instance(&to) {
                     self.send(id, &to, Says::Event(raised, at));
                 }
             }
@@ -257,8 +262,10 @@ impl Model {
                     target: target.clone(),
                     caller: call.then(|| sender.clone()),
                 };
-                record(self, What::Operation(request.clone()));
-                self.ask_entity(id, request, sender);
+                let asked = record(self, What::Operation(request.clone()));
+                if !self.was_withdrawn(id, &asked.what) {
+                    self.ask_entity(id, request, sender);
+                }
             }
             Deed::Lock { section, lock_set } => {
                 let (section, lock_set) = (section.clone(), lock_set.clone());
