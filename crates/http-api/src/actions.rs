@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use longhaul_engine::{InstanceKey, trace};
 use longhaul_http_types::ErrorCode;
+use longhaul_proto::TERMINATE_AT_ONCE_HEADER;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, OrchestrationIdReusePolicy, PurgeInstancesRequest, RaiseEventRequest,
-    RestartInstanceRequest, ResumeRequest, RewindInstanceRequest, SuspendRequest, TerminateRequest,
-    TraceContext, purge_instances_request,
+    RestartInstanceRequest, ResumeRequest, SuspendRequest, TerminateRequest, TraceContext,
+    purge_instances_request,
 };
-use longhaul_proto::{REWIND_FROM_HEADER, TERMINATE_AT_ONCE_HEADER};
 use prost::Message;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
@@ -85,26 +85,6 @@ impl Dashboard {
             reason,
         };
         self.calls().resume_instance(to_hub(hub, resume)?).await?;
-        Ok(())
-    }
-
-    pub(crate) async fn rewind(
-        &self,
-        hub: &str,
-        instance_id: String,
-        reason: Option<String>,
-        from: Option<&str>,
-    ) -> Result<(), Refusal> {
-        let rewind = RewindInstanceRequest {
-            instance_id,
-            reason,
-        };
-        let mut request = to_hub(hub, rewind)?;
-        if let Some(step) = from {
-            let step = MetadataValue::from_bytes(step.as_bytes());
-            request.metadata_mut().insert_bin(REWIND_FROM_HEADER, step);
-        }
-        self.calls().rewind_instance(request).await?;
         Ok(())
     }
 

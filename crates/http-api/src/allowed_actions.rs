@@ -68,7 +68,14 @@ pub(crate) fn of(status: Status) -> Actions {
         restart: ActionPermit::yes(),
         rewind: match status {
             Status::Failed => ActionPermit::yes(),
+            _ if status.is_terminal() => ActionPermit::no(
+                "only a failed orchestration can be rewound, unless you add --reopen, or \"reopen\": true",
+            ),
             _ => ActionPermit::no("only a failed orchestration can be rewound"),
+        },
+        reopen: match status {
+            _ if status.is_terminal() => ActionPermit::yes(),
+            _ => ActionPermit::no("it has not finished; terminate it first"),
         },
         raise_event: live,
         purge: match status.is_terminal() {

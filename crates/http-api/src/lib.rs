@@ -42,6 +42,7 @@ mod recent_failures;
 mod refusal;
 mod render;
 mod retry;
+mod rewinds;
 mod routes;
 mod schedule;
 mod search;

@@ -221,6 +221,7 @@ impl Permitted {
             &mut actions.terminate,
             &mut actions.restart,
             &mut actions.rewind,
+            &mut actions.reopen,
             &mut actions.purge,
             &mut actions.retry,
         ] {

@@ -60,6 +60,13 @@ impl Refusal {
         self
     }
 
+    /// Replaces the code.
+    #[must_use]
+    pub(crate) fn with_code(mut self, code: ErrorCode) -> Self {
+        self.0.code = code;
+        self
+    }
+
     pub(crate) fn code(&self) -> ErrorCode {
         self.0.code
     }

@@ -363,7 +363,11 @@ impl Dashboard {
     }
 
     pub(crate) fn now(&self) -> Time {
-        crate::render::time(self.0.setup.clock.now())
+        crate::render::time(self.timestamp())
+    }
+
+    pub(crate) fn timestamp(&self) -> longhaul_types::Timestamp {
+        self.0.setup.clock.now()
     }
 
     /// Resolves the name of a task hub. Unlike calls of SDKs, this never creates one.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{OrchestrationRow, Status, Term, Time};
+use crate::{BatchRewinds, OrchestrationRow, Status, Term, Time};
 
 /// An action that a batch job applies to each instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -81,6 +81,16 @@ pub struct BatchRequest {
     /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
     /// called it are skipped.
     pub from: Option<String>,
+    /// With `rewind` and `from`: number of the call to start from, counting from 1. That call runs again, along with the steps that
+    /// started after it finished. Steps that ran in parallel with it keep their results.
+    pub call: Option<u32>,
+    /// Like `call`, but selects the last call with that name that failed.
+    pub failed_call: Option<bool>,
+    /// With `rewind` and `from`: whether to remove the external events that arrived after that step. Default: `false`.
+    pub drop_events: Option<bool>,
+    /// With `rewind`: whether completed and terminated instances can be rewound. A completed one also needs `from`. A filter must
+    /// name the status, as in `status:terminated`. Default: `false`.
+    pub reopen: Option<bool>,
     /// For `retry`: whether to give up on work that is held because of a code mismatch. Only that work is retried, and it fails if the
     /// worker's code still does not match. Instances without such work are skipped. Default: `false`.
     pub no_hold: Option<bool>,
@@ -115,6 +125,9 @@ pub struct BatchPlan {
     /// Listed IDs that match no instance. Absent if there are none.
     #[serde(rename = "notFound", default, skip_serializing_if = "Vec::is_empty")]
     pub not_found: Vec<String>,
+    /// For `rewind`: the steps that would run again, and warnings. Absent before release 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rewinds: Option<BatchRewinds>,
 }
 
 /// A batch job.
@@ -139,6 +152,14 @@ pub struct Batch {
     /// For `rewind`: name of the activity or sub-orchestration from which all steps run again. Instances that have not
     /// called it are skipped.
     pub from: Option<String>,
+    /// For `rewind`: number of the call to start from.
+    pub call: Option<u32>,
+    /// For `rewind`: `true` if the job starts from the last failed call of `from`.
+    pub failed_call: Option<bool>,
+    /// For `rewind`: `true` if the job removes the external events that arrived after that step.
+    pub drop_events: Option<bool>,
+    /// For `rewind`: `true` if the job also rewinds completed or terminated instances.
+    pub reopen: Option<bool>,
     /// For `retry`: `true` if the job gives up on held work. Absent otherwise.
     pub no_hold: Option<bool>,
     /// For `retry`: `true` if the job fires every timer that follows a failure. Absent otherwise.

@@ -27,6 +27,7 @@ mod past_rewinds;
 mod path;
 mod phrase;
 mod queues;
+mod rewinds;
 mod schedules;
 mod shell;
 mod steps;
@@ -75,8 +76,7 @@ pub use orchestrations::{
     Actions, Ancestor, ChildRow, Field, InstanceRef, Intervention, InterventionAction, LateEvents,
     Name, Names, Orchestration, OrchestrationRow, Orchestrations, Pending, PendingItem,
     PendingKind, PendingState, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
-    RestartRequest, RewindPlan, RewoundActivity, RewoundChild, StartRequest, StatusCounts, Term,
-    TerminateRequest,
+    RestartRequest, StartRequest, StatusCounts, Term, TerminateRequest,
 };
 pub use overview::{
     FailingName, Finding, Health, Latencies, NameSummary, OldestWork, Overview, OverviewPoint,
@@ -88,6 +88,10 @@ pub use phrase::{PartKind, Phrase, PhrasePart, Piece};
 pub use queues::{
     KEEP_PAUSES, OrphanedActivities, Pause, PauseRequest, Queue, QueueSeries, QueueSettings,
     Queues, QueuesChanged, QueuesRequest, Tenant, TenantSettings, Tenants,
+};
+pub use rewinds::{
+    BatchRewindWarning, BatchRewinds, BatchRewoundStep, RewindChoice, RewindCondition, RewindPlan,
+    RewindWarning, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage, RewoundOutcome,
 };
 pub use schedules::{Schedule, ScheduleActions, ScheduleRequest, ScheduleStatus};
 pub use shell::{command_for, shell_word};

@@ -228,7 +228,7 @@ pub struct Ancestor {
 pub struct Actions {
     /// Suspend the instance.
     pub suspend: ActionPermit,
-    /// Resume the suspfinished instance.
+    /// Resume the suspended instance.
     pub resume: ActionPermit,
     /// Terminate the instance.
     pub terminate: ActionPermit,
@@ -236,6 +236,9 @@ pub struct Actions {
     pub restart: ActionPermit,
     /// Rewind the failed instance to the state before its failure.
     pub rewind: ActionPermit,
+    /// Rewind the finished instance, whatever its status, with `reopen`. Absent before release 0.5.
+    #[serde(default)]
+    pub reopen: ActionPermit,
     /// Send an external event to the instance.
     pub raise_event: ActionPermit,
     /// Delete the finished instance.
@@ -333,13 +336,25 @@ pub struct RaiseEventRequest {
 /// A request with an optional reason.
 #[skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReasonRequest {
     /// Reason, stored in the history.
     pub reason: Option<String>,
     /// Only for `rewind`: name of an activity or sub-orchestration. Its first call and all later steps run again. Default:
     /// only the steps that failed.
     pub from: Option<String>,
+    /// With `rewind` and `from`: number of the call to start from, counting from 1. That call runs again, along with the steps that
+    /// started after it finished. Steps that ran in parallel with it keep their results.
+    pub call: Option<u32>,
+    /// Like `call`, but selects the last call with that name that failed.
+    pub failed_call: Option<bool>,
+    /// With `rewind` and `from`: whether to remove the external events that arrived after that step. Default: `false`.
+    pub drop_events: Option<bool>,
+    /// With `rewind`: whether completed and terminated instances can be rewound. A completed one also needs `from`. Default: `false`.
+    pub reopen: Option<bool>,
+    /// With `rewind`: reject the request unless this is still the instance's execution ID. Use it with `reopen`, so that a repeated
+    /// request cannot reopen the instance twice.
+    pub execution_id: Option<String>,
 }
 
 /// A request to terminate an instance.
@@ -361,76 +376,6 @@ pub struct RestartRequest {
     /// Whether the new instance gets a new ID. Default: `true`. With `false`, it replaces the old
     /// instance, which must have ended.
     pub new_instance_id: Option<bool>,
-}
-
-/// The changes that a rewind would make.
-#[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct RewindPlan {
-    /// Time at which the data was read.
-    pub as_of: Time,
-    /// Activities that will run again, including those in sub-orchestrations at any depth.
-    pub activities: Vec<RewoundActivity>,
-    /// Sub-orchestrations that will be rewound or restarted, plus their descendants at any depth
-    /// that will restart. Those that restart are listed first.
-    pub sub_orchestrations: Vec<RewoundChild>,
-    /// Number of activity and sub-orchestration results that are kept, including those in rewound
-    /// sub-orchestrations.
-    pub kept: u64,
-    /// Names of the steps that the instance can be rewound from, in the order they were first
-    /// called.
-    #[serde(default)]
-    pub steps: Vec<String>,
-    /// Number of additional activities and sub-orchestrations that are not listed.
-    pub more: Option<u64>,
-    /// Number of sub-orchestrations that were not checked because there are too many. They may
-    /// restart.
-    pub unchecked: Option<u64>,
-    /// ID of the topmost orchestration that failed along with this one. Rewinding that ancestor
-    /// also rewinds this instance; otherwise, the ancestor remains failed.
-    pub failed_ancestor: Option<String>,
-    /// External events that the instance and its rewound sub-orchestrations have not processed.
-    /// Absent if there are none.
-    pub late_events: Option<LateEvents>,
-}
-
-/// An activity that runs again after a rewind.
-#[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct RewoundActivity {
-    /// `eventId` of the history event that scheduled it.
-    pub task_id: i32,
-    /// Name of the activity.
-    pub name: String,
-    /// Version of the activity.
-    pub version: Option<String>,
-    /// Beginning of the error message, if it failed.
-    pub failure: Option<String>,
-    /// ID of the sub-orchestration that scheduled the activity; absent if the instance being
-    /// rewound scheduled it.
-    pub instance_id: Option<String>,
-}
-
-/// A sub-orchestration that is rewound together with its parent.
-#[skip_serializing_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct RewoundChild {
-    /// `eventId` of the history event that created it.
-    pub task_id: i32,
-    /// Name of the orchestration.
-    pub name: String,
-    /// ID of the sub-orchestration.
-    pub instance_id: String,
-    /// ID of the parent; absent if the parent is the instance being rewound.
-    pub parent_id: Option<String>,
-    /// Beginning of the error message, if it failed.
-    pub failure: Option<String>,
-    /// Why the sub-orchestration restarts from the beginning, such as `it was purged`. In that
-    /// case, its successful steps also run again. Absent if it resumes from its failure.
-    pub starts_again: Option<String>,
 }
 
 /// A request to purge an instance.

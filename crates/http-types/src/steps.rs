@@ -39,6 +39,9 @@ pub struct RunStep {
     pub kind: StepKind,
     /// Name of the activity, sub-orchestration, operation or event, or the entities of a lock. Empty for other kinds.
     pub name: String,
+    /// Its number among the calls with this name, starting at 1. Pass it as `call` to rewind from this step. Absent if a rewind cannot
+    /// start here.
+    pub call: Option<u32>,
     /// Value of the step's `durabletask.displayName` tag.
     pub display_name: Option<String>,
     /// Beginning of the step's input.

@@ -10,6 +10,7 @@ import {
   QueryClient,
   queryOptions,
 } from "@tanstack/react-query";
+import { fieldsOf, type RewindOptions } from "../logic/rewinds";
 import { rememberCauses } from "../logic/causes";
 import { ApiError, get, path } from "./client";
 import type * as api from "./types";
@@ -191,10 +192,10 @@ export const why = (hub: string, kind: "orchestrations" | "entities", id: string
   });
 
 /** The key has no task hub at its beginning, because a rewind is not possible a second time. */
-export const rewindPlan = (hub: string, id: string, from = "") =>
+export const rewindPlan = (hub: string, id: string, options: RewindOptions = {}) =>
   queryOptions({
-    queryKey: ["rewind-plan", hub, id, from],
-    queryFn: ({ signal }) => get<api.RewindPlan>(`${instancePath(hub, id)}/rewind-plan`, from ? { from } : {}, signal),
+    queryKey: ["rewind-plan", hub, id, fieldsOf(options)],
+    queryFn: ({ signal }) => get<api.RewindPlan>(`${instancePath(hub, id)}/rewind-plan`, fieldsOf(options), signal),
     gcTime: 0,
     refetchOnWindowFocus: false,
   });

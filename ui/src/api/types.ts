@@ -11,7 +11,8 @@ export interface Page<T> {
 /** Order of a list: by the time of creation or of the end, newest first with a minus. */
 export type Order = "-created" | "created" | "-ended" | "ended";
 
-export type ActionName = keyof Schema.Actions;
+/** `reopen` is an option of the rewind. */
+export type ActionName = Exclude<keyof Schema.Actions, "reopen">;
 
 /** The values of one figure over time; `null` for steps without a measurement. */
 export type Values = (number | null)[];

@@ -1,17 +1,15 @@
 /** The dialog for an action on one orchestration, with its parameters and the equivalent command. */
-import { type QueryClient, useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { type QueryClient, useMutation, useQueryClient } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { change, path } from "../api/client";
 import { useDeletion } from "../api/deletions";
-import { rewindPlan, why } from "../api/queries";
+import { why } from "../api/queries";
 import type { ActionName, Orchestration } from "../api/types";
 import { command, inputOptions, type Option } from "../logic/cli";
 import { FormDialog } from "../parts/Dialog";
-import { ErrorNote, Loading } from "../parts/ErrorNote";
-import { Check, ChoiceField, JsonField, TextField } from "../parts/Field";
+import { Check, JsonField, TextField } from "../parts/Field";
 import { EventNameField } from "./EventNameField";
-import { RewindPreview } from "./RewindPreview";
 
 interface Form {
   event: string;
@@ -19,7 +17,6 @@ interface Form {
   reason: string;
   recursive: boolean;
   newId: boolean;
-  from: string;
 }
 
 interface About {
@@ -35,9 +32,11 @@ interface About {
 }
 
 const withReason = ({ reason }: Form) => ({ ...(reason && { reason }) });
-const withStep = (form: Form) => ({ ...withReason(form), ...(form.from && { from: form.from }) });
 
-const ABOUT: Record<ActionName, About> = {
+/** Rewinds have a dialog of their own. */
+type SimpleAction = Exclude<ActionName, "rewind">;
+
+const ABOUT: Record<SimpleAction, About> = {
   retry: {
     title: "Retry now",
     verb: "Retry",
@@ -95,15 +94,6 @@ const ABOUT: Record<ActionName, About> = {
     body: ({ newId }) => ({ newInstanceId: newId }),
     options: ({ newId }) => ({ "same-id": !newId }),
   },
-  rewind: {
-    title: "Rewind",
-    verb: "Rewind",
-    means: "What failed runs again. Successful steps keep their results, unless they are listed below.",
-    fields: ["reason"],
-    path: "rewind",
-    body: withStep,
-    options: withStep,
-  },
   purge: {
     title: "Purge",
     verb: "Purge",
@@ -124,7 +114,7 @@ export function ActionDialog({
 }: {
   hub: string;
   instance: Orchestration;
-  action: ActionName;
+  action: SimpleAction;
   onClose: () => void;
 }) {
   const about = ABOUT[action];
@@ -136,7 +126,6 @@ export function ActionDialog({
     reason: "",
     recursive: true,
     newId: true,
-    from: "",
   }));
   const set = (part: Partial<Form>) => setForm((old) => ({ ...old, ...part }));
   const navigate = useNavigate();
@@ -156,14 +145,10 @@ export function ActionDialog({
     },
   });
   const asks = (field: keyof Form) => about.fields.includes(field);
-  const steps = useQuery({ ...rewindPlan(hub, id), enabled: action === "rewind" }).data?.steps ?? [];
-  const plan = useQuery({ ...rewindPlan(hub, id, form.from), enabled: action === "rewind" });
   const startsSecond = action === "restart" && instance.completedAt === undefined;
   const [isSure, setSure] = useState(false);
   const obstacle = (): string | undefined => {
     if (asks("event") && form.event.trim() === "") return "Enter the name of the event.";
-    if (action === "rewind" && plan.isPending) return "The server is still checking what runs again.";
-    if (action === "rewind" && plan.error) return "This orchestration cannot be rewound.";
     if (!startsSecond) return undefined;
     if (!form.newId) return "It is still running. Terminate it first, or use a new instance ID.";
     return isSure ? undefined : "Confirm that you want a second one.";
@@ -184,22 +169,6 @@ export function ActionDialog({
       onClose={onClose}
     >
       <p className="soft">{about.means}</p>
-      {steps.length > 0 && (
-        <ChoiceField
-          label="Run again"
-          value={form.from}
-          choices={[["", "Only what failed"], ...steps.map((step) => [step, `Everything from ${step}`] as const)]}
-          onChange={(from) => set({ from })}
-        />
-      )}
-      {action === "rewind" &&
-        (plan.data ? (
-          <RewindPreview hub={hub} plan={plan.data} />
-        ) : plan.error ? (
-          <ErrorNote error={plan.error} />
-        ) : (
-          <Loading />
-        ))}
       {startsSecond && (
         <div className="note warning">
           <strong>This orchestration has not finished.</strong>

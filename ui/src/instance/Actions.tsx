@@ -9,6 +9,7 @@ import { Button } from "../parts/Button";
 import { sentence } from "../logic/phrase";
 import { useObstacle } from "../parts/useObstacle";
 import { ActionDialog } from "./ActionDialog";
+import { RewindDialog } from "./RewindDialog";
 
 const TITLES: Record<ActionName, string> = {
   raiseEvent: "Raise event",
@@ -41,13 +42,20 @@ export function Actions({ hub, instance }: { hub: string; instance: Orchestratio
   const { actions } = instance;
   const readOnly = useObstacle();
   const startObstacle = useObstacle({ right: "start", hub });
-  const reason = (action: ActionName) =>
-    readOnly ??
-    (actions[action]?.allowed ? undefined : sentence(actions[action]?.reason ?? "not allowed in the current state"));
+  const reason = (action: ActionName) => {
+    const permit =
+      action === "rewind" && instance.status !== "Failed" ? (actions.reopen ?? actions.rewind) : actions[action];
+    return readOnly ?? (permit?.allowed ? undefined : sentence(permit?.reason ?? "not allowed in the current state"));
+  };
   const asked = clicked ?? (linked && !reason(linked) ? linked : undefined);
   const close = () => {
     setAsked(undefined);
-    if (linked) void navigate({ to: ".", search: (old) => ({ ...old, action: undefined }), replace: true });
+    if (linked)
+      void navigate({
+        to: ".",
+        search: (old) => ({ ...old, action: undefined, from: undefined, call: undefined }),
+        replace: true,
+      });
   };
   const open = instance.completedAt ? AFTER_END : actions.resume.allowed ? WHILE_SUSPENDED : WHILE_LIVE;
   const rest = (Object.keys(TITLES) as ActionName[]).filter((action) => !open.includes(action));
@@ -95,7 +103,8 @@ export function Actions({ hub, instance }: { hub: string; instance: Orchestratio
           </Menu>
         </Popover>
       </MenuTrigger>
-      {asked && <ActionDialog hub={hub} instance={instance} action={asked} onClose={close} />}
+      {asked === "rewind" && <RewindDialog hub={hub} instance={instance} onClose={close} />}
+      {asked && asked !== "rewind" && <ActionDialog hub={hub} instance={instance} action={asked} onClose={close} />}
       {isComparing && <CompareDialog hub={hub} instance={instance} onClose={() => setComparing(false)} />}
     </div>
   );

@@ -2,18 +2,27 @@
 import type { RewindPlan, RewoundActivity } from "../api/types";
 import { count, plural } from "../logic/numbers";
 import { InstanceLink } from "../parts/Links";
+import { Phrase } from "../parts/Prose";
+
+const CONDITIONS = {
+  always: "",
+  "if-reached": "if the code reaches it",
+  "if-called-again": "only if the code calls it again",
+  "if-unsuccessful": "unless it has succeeded",
+};
+const OUTCOMES = { failed: "", succeeded: "had succeeded", unknown: "had no result" };
 
 export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) {
   const { activities, subOrchestrations, kept, more, unchecked, failedAncestor, lateEvents } = plan;
-  const again = activities.length + subOrchestrations.length + (more ?? 0);
+  const { messages = [], moreMessages = 0, warnings = [] } = plan;
+  const listed = [...activities, ...subOrchestrations, ...messages];
+  const unlisted = (more ?? 0) + moreMessages;
+  const again = listed.length + unlisted;
+  const verb = listed.every(({ condition = "always" }) => condition === "always") ? "will" : "can";
   return (
     <div className="stack" role="group" aria-label="What runs again">
       <p>
-        <strong>
-          {again === 0
-            ? "No activity or sub-orchestration runs again; a failed entity call may."
-            : `${plural(again, "step")} will run again.`}
-        </strong>{" "}
+        <strong>{again === 0 ? "No step runs again." : `${plural(again, "step")} ${verb} run again.`}</strong>{" "}
         {kept > 0 && `${plural(kept, "result")} will be kept.`}
         {lateEvents && lateEvents.kept > 0 && ` ${plural(lateEvents.kept, "late event")} will be delivered.`}
       </p>
@@ -22,9 +31,13 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
           Dropped over the limit: {plural(lateEvents.dropped, "event")}. Resend dropped events after the rewind.
         </div>
       )}
-      {subOrchestrations.some((one) => one.startsAgain !== undefined) && (
-        <div className="note warning">A sub-orchestration that starts again repeats its successful steps, too.</div>
-      )}
+      {warnings.map(({ kind, text, textParts }) => (
+        <div key={kind} className="note warning">
+          <span>
+            <Phrase text={text} parts={textParts} />
+          </span>
+        </div>
+      ))}
       {unchecked !== undefined && (
         <div className="note warning">Not checked, and may start again: {plural(unchecked, "sub-orchestration")}.</div>
       )}
@@ -53,7 +66,12 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
               )}
             </Again>
           ))}
-          {more !== undefined && more > 0 && <li className="faint">and {count(more)} more</li>}
+          {messages.map((one) => (
+            <Again key={`${one.instanceId} ${one.taskId}`} kind={one.kind.replace("-", " ")} one={one}>
+              {one.target !== undefined && <span className="mono">to {one.target}</span>}
+            </Again>
+          ))}
+          {unlisted > 0 && <li className="faint">and {count(unlisted)} more</li>}
         </ul>
       )}
     </div>
@@ -61,9 +79,15 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
 }
 
 function Again({ kind, one, children }: { kind: string; one: RewoundActivity; children?: React.ReactNode }) {
+  const notes = [
+    one.call !== undefined && one.call > 1 && `call ${one.call}`,
+    OUTCOMES[one.outcome ?? "failed"],
+    CONDITIONS[one.condition ?? "always"],
+  ];
   return (
     <li className="wrap">
-      <strong>{one.name}</strong> {one.version} <span className="faint">{kind}</span> {children}
+      <strong>{one.name}</strong> {one.version}{" "}
+      <span className="faint">{[kind, ...notes].filter(Boolean).join(", ")}</span> {children}
       {one.failure && <div className="failed">{one.failure}</div>}
     </li>
   );

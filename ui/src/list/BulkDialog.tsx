@@ -8,11 +8,14 @@ import { change, path } from "../api/client";
 import type { Batch, BatchAction, BatchPlan, BatchRequest } from "../api/types";
 import { command, inZone } from "../logic/cli";
 import { count, plural } from "../logic/numbers";
+import { fieldsOf, flagsOf, type RewindOptions } from "../logic/rewinds";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
 import { Check, TextField } from "../parts/Field";
 import { StatusSign } from "../parts/Status";
+import { useSettled } from "../parts/useSettled";
 import { BULK_ACTIONS } from "./bulkActions";
+import { BulkRewind } from "./BulkRewind";
 import { troubleOf } from "./columns";
 import { ForceRetry } from "./ForceRetry";
 import { TermWarnings } from "./Terms";
@@ -37,8 +40,10 @@ export function BulkDialog({
   const [recursive, setRecursive] = useState(true);
   const [force, setForce] = useState(false);
   const [replaces, setReplaces] = useState(false);
-  const [step, setStep] = useState("");
-  const from = step.trim();
+  const [typed, setTyped] = useState<RewindOptions>({});
+  const rewind = { ...typed, from: typed.from?.trim() ?? "" };
+  // Each plan reads many histories, so none is requested while the user types.
+  const isTyping = useSettled(rewind.from) !== rewind.from;
   const [confirm, setConfirm] = useState("");
   const byFilter = "q" in which;
   const navigate = useNavigate();
@@ -50,12 +55,13 @@ export function BulkDialog({
     ...(force && { force }),
     ...(about.children && { recursive }),
     ...(action === "restart" && { newInstanceIds: !replaces }),
-    ...(from && { from }),
+    ...fieldsOf(rewind),
   };
   const url = `${path("hubs", hub)}/batches`;
   const plan = useQuery({
-    queryKey: [hub, "batch-plan", action, which, replaces],
+    queryKey: [hub, "batch-plan", action, which, replaces, fieldsOf(rewind)],
     queryFn: () => change<BatchPlan>("POST", url, { ...request, dryRun: true }),
+    enabled: !isTyping,
     staleTime: Infinity,
     gcTime: 0,
     refetchOnWindowFocus: false,
@@ -104,7 +110,7 @@ export function BulkDialog({
           reason,
           recursive: about.children !== undefined && recursive,
           "same-id": replaces,
-          from,
+          ...flagsOf(rewind),
           yes: true,
         }),
       )}
@@ -122,15 +128,7 @@ export function BulkDialog({
           hint="Stored in the history of each orchestration."
         />
       )}
-      {action === "rewind" && (
-        <TextField
-          label="From step"
-          value={step}
-          onChange={setStep}
-          placeholder="Only what failed"
-          hint="This activity or sub-orchestration and all later steps run again. Orchestrations without it are skipped."
-        />
-      )}
+      {action === "rewind" && <BulkRewind hub={hub} options={typed} onChange={setTyped} rewinds={plan.data?.rewinds} />}
       {action === "restart" && (
         <Check label="Replace the old instances, and delete their histories" value={replaces} onChange={setReplaces} />
       )}

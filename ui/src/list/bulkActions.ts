@@ -15,7 +15,7 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
   rewind: {
     title: "Rewind",
     means:
-      "Failed orchestrations are rewound: what failed runs again, with the same IDs. Activities and sub-orchestrations that succeeded keep their results and do not run again; only a sub-orchestration that was purged, terminated or replaced starts from its beginning. Fix the error first.",
+      "What failed runs again, under the same IDs. Successful steps keep their results, unless they are listed below. Fix the error first.",
   },
   restart: {
     title: "Restart",

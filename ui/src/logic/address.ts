@@ -57,17 +57,23 @@ export interface InstanceSearch {
   in?: string;
   /** Opens the dialog of an action. */
   action?: ActionName;
+  /** The step at which the dialog of a rewind starts, and the number of its call. */
+  from?: string;
+  call?: number;
 }
 
 const ACTIONS: ActionName[] = ["raiseEvent", "suspend", "resume", "terminate", "rewind", "restart", "purge", "retry"];
 
 export function instanceSearch(raw: Record<string, unknown>): InstanceSearch {
+  const call = Number(raw.call);
   const event = raw.event === undefined ? NaN : Number(raw.event);
   return {
     ...(TABS.includes(raw.tab as Tab) && raw.tab !== "timeline" ? { tab: raw.tab as Exclude<Tab, "timeline"> } : {}),
     ...text("in", raw.in),
     ...(Number.isInteger(event) && event >= 0 ? { event } : {}),
     ...(ACTIONS.includes(raw.action as ActionName) ? { action: raw.action as ActionName } : {}),
+    ...text("from", raw.from),
+    ...(Number.isInteger(call) && call > 0 ? { call } : {}),
   };
 }
 

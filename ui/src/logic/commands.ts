@@ -7,7 +7,19 @@ export interface Place {
   search?: Record<string, string | boolean | undefined>;
 }
 
-const SWITCHES = ["--root", "--children", "--all", "--yes", "--wait", "--recursive", "--same-id", "--dry-run", "--raw"];
+const SWITCHES = [
+  "--root",
+  "--children",
+  "--all",
+  "--yes",
+  "--wait",
+  "--recursive",
+  "--same-id",
+  "--dry-run",
+  "--raw",
+  "--reopen",
+  "--force",
+];
 const SHOWN_ON_INSTANCE = ["why", "get"];
 const ACTIONS = ["raise-event", "suspend", "resume", "terminate", "rewind", "restart", "purge"];
 
@@ -31,6 +43,12 @@ export function placeOf(line: string, hub = "default"): Place | undefined {
       if (id === undefined) return undefined;
       if (SHOWN_ON_INSTANCE.includes(verb)) return { to: at("orchestrations", id) };
       if (verb === "history") return { to: at("orchestrations", id), search: { tab: "history" } };
+      if (verb === "rewind" && "--from" in options) {
+        return {
+          to: at("orchestrations", id),
+          search: { action: verb, from: options["--from"], call: options["--call"] },
+        };
+      }
       if (!ACTIONS.includes(verb)) return undefined;
       return { to: at("orchestrations", id), search: { action: verb === "raise-event" ? "raiseEvent" : verb } };
     case "batch":

@@ -19,6 +19,7 @@ import { StackTrace } from "../parts/StackTrace";
 import { Sign } from "../parts/Status";
 import { Clock, Time } from "../parts/Time";
 import { useEnd } from "../parts/useNow";
+import { RewindFromHere } from "./RewindFromHere";
 import { stateOf, StateSign } from "./StepSign";
 import type { Run } from "./useRun";
 
@@ -73,6 +74,7 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
       <InstanceLink hub={hub} id={instanceId} />
     </>
   );
+  const rewind = <RewindFromHere hub={hub} id={instanceId} step={step} />;
   const inHistory = (
     <Link
       to="/hubs/$hub/orchestrations/$id"
@@ -92,6 +94,7 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
         </h2>
         {!isBeside && <p className="faint grow wrap">{owner}</p>}
         {!isBeside && inHistory}
+        {!isBeside && rewind}
         {move("Previous step", neighbours[0], ChevronUp)}
         {move("Next step", neighbours[1], ChevronDown)}
         <Button className="bare" aria-label="Close" onClick={() => select(undefined)}>
@@ -100,6 +103,7 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
       </header>
       <div className="parts">
         {isBeside && <p className="faint wrap">{owner}</p>}
+        {isBeside && rewind}
         {error && <ErrorNote error={error} />}
         {failure ? (
           <section className="part">

@@ -3,9 +3,10 @@ import { useQuery } from "@tanstack/react-query";
 import { Link, useNavigate } from "@tanstack/react-router";
 import { Rewind } from "lucide-react";
 import { rewindPlan } from "../api/queries";
-import type { FailedStep, Orchestration, RewindPlan, Steps, Why } from "../api/types";
+import type { Orchestration, RewindPlan, Steps, Why } from "../api/types";
 import { count, plural } from "../logic/numbers";
 import { titleOf } from "../logic/steps";
+import { Advice } from "../parts/Advice";
 import { Button } from "../parts/Button";
 import { causes, FailureChain } from "../parts/FailureChain";
 import { InstanceLink } from "../parts/Links";
@@ -37,7 +38,9 @@ export function Failed({ hub, instance, why, steps }: Props) {
     staleTime: Infinity,
     retry: false,
   }).data;
-  const target = plan?.failedAncestor ?? id;
+  const target = plan?.choices?.[0]?.instanceId ?? plan?.failedAncestor ?? id;
+  // The parent will retry this orchestration, or has handled its failure.
+  const ofParent = plan?.warnings?.some(({ kind }) => kind === "parent") ? plan.advice : undefined;
   const mismatch = why?.reasons.find((reason) => reason.nonDeterministic)?.error;
   const error = mismatch ?? step?.failure ?? instance.cause ?? why?.reasons[0]?.error;
   const setToHold = why?.reasons[0]?.adviceParts?.find(
@@ -75,10 +78,16 @@ export function Failed({ hub, instance, why, steps }: Props) {
               <code>longhaul replay</code> checks new code beforehand.
             </>
           ) : (
-            "Fix the error, then rewind."
+            ofParent === undefined && "Fix the error, then rewind."
           )}
-          <br />
-          {target !== id ? "Its ancestor also failed." : plan && effectOf(plan, step)}
+          {ofParent === undefined ? (
+            <>
+              <br />
+              {plan && effectOf(plan, id)}
+            </>
+          ) : (
+            <Advice text={ofParent} parts={plan?.adviceParts} hub={hub} />
+          )}
           {setToHold && (
             <>
               <br />
@@ -88,21 +97,23 @@ export function Failed({ hub, instance, why, steps }: Props) {
         </>
       }
       button={
-        <Button
-          tone="primary"
-          reason={obstacle}
-          onClick={() =>
-            void navigate({
-              to: "/hubs/$hub/orchestrations/$id",
-              params: { hub, id: target },
-              search: (old) => ({ ...(target === id && old), action: "rewind" }),
-              replace: target === id,
-            })
-          }
-        >
-          <Rewind />
-          <span className="clip">{target === id ? "Rewind…" : `Rewind ${target}…`}</span>
-        </Button>
+        ofParent === undefined && (
+          <Button
+            tone="primary"
+            reason={obstacle}
+            onClick={() =>
+              void navigate({
+                to: "/hubs/$hub/orchestrations/$id",
+                params: { hub, id: target },
+                search: (old) => ({ ...(target === id && old), action: "rewind" }),
+                replace: target === id,
+              })
+            }
+          >
+            <Rewind />
+            <span className="clip">{target === id ? "Rewind…" : `Rewind ${target}…`}</span>
+          </Button>
+        )
       }
       chain={
         step && (
@@ -142,16 +153,21 @@ export function Failed({ hub, instance, why, steps }: Props) {
   );
 }
 
-function effectOf({ activities, subOrchestrations, more, kept }: RewindPlan, step: FailedStep | undefined): string {
-  if (step && activities.length + subOrchestrations.length === 0) {
-    if (step.kind === "entity") return "The failed operation may be called again.";
-    return `The code has continued after the failure, so choose “Everything from ${step.name}”.`;
+function effectOf(
+  { activities, subOrchestrations, more, kept, failedAncestor, choices = [], messages = [] }: RewindPlan,
+  id: string,
+): string {
+  if (choices[0]) {
+    const whose = choices[0].instanceId === id ? "The code" : `The code of ${choices[0].instanceId}`;
+    return `${whose} continued after the failure, so ${choices.length > 1 ? "you choose where to start" : "it starts at the failed call"}.`;
   }
+  if (failedAncestor !== undefined) return "Its ancestor also failed.";
   const restarted = subOrchestrations.filter(({ startsAgain }) => startsAgain !== undefined).length;
   const again =
     activities.length === 0
       ? "No activity runs"
       : `${more ? "At least " : ""}${plural(activities.length, "activity runs", "activities run")}`;
   const children = restarted > 0 ? `; ${plural(restarted, "child starts", "children start")} again` : "";
-  return `${again} again${children}; ${plural(kept, "result is", "results are")} kept.`;
+  const sent = messages.length > 0 ? `; ${plural(messages.length, "message")} may be sent again` : "";
+  return `${again} again${children}${sent}; ${plural(kept, "result is", "results are")} kept.`;
 }

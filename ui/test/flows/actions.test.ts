@@ -32,9 +32,10 @@ test("disabled actions show the reason to mouse and keyboard users", async () =>
 test("the dialog of a rewind says which child starts again, and which ancestor stays failed", async () => {
   const { page, close } = await visit(world.browser, world.server.url, "/connect");
   const child = { taskId: 1, name: "Fulfil", instanceId: "fulfil-1", startsAgain: "it was purged" };
+  const warnings = [{ kind: "restarts", text: "Fulfil repeats its successful steps." }];
   await page.route("**/rewind-plan*", async (route) => {
     const plan = await (await route.fetch()).json();
-    await route.fulfill({ json: { ...plan, subOrchestrations: [child], failedAncestor: "import-1" } });
+    await route.fulfill({ json: { ...plan, subOrchestrations: [child], warnings, failedAncestor: "import-1" } });
   });
   await page.goto(at("charge-48199"));
   await page.getByRole("button", { name: "Rewind import-1…" }).waitFor();

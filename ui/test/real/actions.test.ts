@@ -130,10 +130,7 @@ test("terminate, and disabled actions show the reason", async () => {
   await status(page, "Terminated");
   await page.getByRole("region", { name: "Why it ended" }).getByText("not wanted").waitFor();
   await page.getByRole("button", { name: "More" }).click();
-  await page
-    .getByRole("menuitem", { name: "Rewind" })
-    .getByText("Only a failed orchestration can be rewound")
-    .waitFor();
+  expect(await page.getByRole("menuitem", { name: "Rewind" }).getAttribute("aria-disabled")).toBeNull();
   await page.getByRole("menuitem", { name: "Suspend" }).getByText("It has already been terminated.").waitFor();
   await page.keyboard.press("Escape");
   calm();
@@ -147,7 +144,7 @@ test("rewind from a step", async () => {
   await page.locator(".verdict").getByText("the bank is closed").first().waitFor();
   await page.getByRole("button", { name: "Rewind" }).click();
   const dialog = page.getByRole("dialog");
-  await dialog.getByLabel("Run again", { exact: true }).selectOption("Everything from settle");
+  await dialog.getByLabel("Run again", { exact: true }).selectOption("From settle");
   await dialog.locator(".command code", { hasText: "--from=settle" }).waitFor();
   await dialog.getByText("1 step will run again.").waitFor();
   await submit(dialog, { Reason: "it is open again" }, "Rewind");

@@ -13,6 +13,7 @@ use longhaul_http_types::{
 use serde_json::json;
 
 use self::tables::{ends, instances, list, not_found, one, planned, unchanged};
+use super::rewind::{self, RewindArgs};
 use super::selection;
 use super::{Api, Identified, Watched, shown};
 use crate::exit_code::{Failure, FailureKind, Outcome};
@@ -79,11 +80,6 @@ pub struct CreateArgs {
     #[arg(long)]
     same_id: bool,
 
-    /// With --op rewind, rerun everything from the first call to this activity or sub-orchestration [default: only the
-    /// failed steps]
-    #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    from: Option<String>,
-
     /// With --op retry, give up on work that is held because of a code mismatch: retry only that work, and let it fail if the code
     /// still does not match
     #[arg(long)]
@@ -116,7 +112,10 @@ pub struct CreateArgs {
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Options for --op rewind")]
+    rewind: RewindArgs,
+
+    #[command(flatten, next_help_heading = None)]
     target: InHub,
 }
 
@@ -131,7 +130,7 @@ enum Op {
     Terminate,
     /// Run finished instances again with the same input
     Restart,
-    /// Resume failed instances from just before the failure
+    /// Resume instances from their failure or from an earlier step
     Rewind,
     /// Delete finished instances and their histories
     Purge,
@@ -221,8 +220,14 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
             "an empty --query would match every instance; use --all if that is what you want",
         ));
     }
-    if args.from.is_some() && args.op != Op::Rewind {
-        return Err(Failure::mistyped("--from requires --op rewind"));
+    let rewind = args.rewind.request();
+    if args.rewind != RewindArgs::default() && args.op != Op::Rewind {
+        let flag = if rewind.from.is_some() {
+            "--from"
+        } else {
+            "--reopen"
+        };
+        return Err(Failure::mistyped(format!("{flag} requires --op rewind")));
     }
     if args.same_id && args.op != Op::Restart {
         return Err(Failure::mistyped("--same-id requires --op restart"));
@@ -252,7 +257,11 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         // Servers of earlier releases refuse fields that they do not know.
         zone,
         new_instance_ids: args.same_id.then_some(false),
-        from: args.from,
+        from: rewind.from,
+        call: rewind.call,
+        failed_call: rewind.failed_call,
+        drop_events: rewind.drop_events,
+        reopen: rewind.reopen,
         no_hold: args.no_hold.then_some(true),
         force: args.force.then_some(true),
         as_of: None,
@@ -264,6 +273,13 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         let plan: BatchPlan = api.post(&path, &request).await?;
         if let Some(missing) = not_found(&plan) {
             session.tell(missing);
+        }
+    }
+    if args.yes && args.op == Op::Rewind {
+        // The plan only supplies warnings, so the job starts without it.
+        let plan: Option<BatchPlan> = api.post(&path, &request).await.ok();
+        if let Some(warnings) = plan.and_then(|it| rewind::batch_warnings(&it.rewinds?)) {
+            session.tell(warnings);
         }
     }
     let is_asked = !args.yes || (session.answers.is_some() && !args.all && request.q.is_some());

@@ -20,6 +20,7 @@ mod instance;
 mod key;
 mod queue;
 mod replay;
+mod rewind;
 mod schedule;
 mod selection;
 mod tail;

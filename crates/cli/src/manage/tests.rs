@@ -6,6 +6,7 @@ mod hubs;
 mod queues;
 mod reading;
 mod removed;
+mod rewinds;
 mod selecting;
 mod server;
 mod tail;

@@ -1,4 +1,5 @@
-//! RewindInstance: removes the failures of a failed instance, so that it continues.
+//! RewindInstance: removes the failures of a failed instance, so that it continues. Only the HTTP API can set further options, which it
+//! passes as an extension of the request.
 
 use bytes::Bytes;
 use longhaul_engine::rewind::{FromStep, RewindOptions};
@@ -28,20 +29,17 @@ pub(super) async fn call(
     let name = service.name_of(Rpc::RewindInstance, hub, &request);
     let audit = Audit::of(&request);
     audit.instance("rewind", &request.get_ref().instance_id);
-    let from = step_of(request.metadata())?;
+    let from = step_of(request.metadata())?.map(FromStep::first);
+    let options = request.extensions().get::<RewindOptions>().cloned();
+    let options = options
+        .or(from.map(RewindOptions::from))
+        .unwrap_or_default();
+    let from = options.from.as_ref().map(|it| it.name.clone());
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let execution = service.fresh_id();
     let reason = from_proto::rewind_reason(request, &service.limits_in(hub))?;
-    let options = from.clone().map(FromStep::first).map(RewindOptions::from);
-    let rewind = command(
-        service,
-        &key,
-        execution,
-        reason,
-        options.unwrap_or_default(),
-    )
-    .await?;
+    let rewind = command(service, &key, execution, reason, options).await?;
     let reply = dependencies
         .router
         .client(&key)
@@ -54,6 +52,9 @@ pub(super) async fn call(
             key.id,
             longhaul_types::excerpt::of(&step)
         )));
+    }
+    if let Reply::NotRewound(_) = reply {
+        return Err(Status::failed_precondition(not_allowed(&key)));
     }
     status::of_reply(reply, &key.id)?;
     Ok(RewindInstanceResponse {})
@@ -78,9 +79,17 @@ pub(crate) async fn command(
                  {}; or purge the sub-orchestration to let it start again",
                 NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
             ),
-            _ => format!("instance '{}' cannot be reopened", key.id),
+            RewindRefusal::NotFound | RewindRefusal::Obstacle(_) | RewindRefusal::ParentHasResult { .. } => not_allowed(key),
         })
     })
+}
+
+/// Returns the error for options that do not fit an instance. The HTTP API replaces it with the reason.
+fn not_allowed(key: &InstanceKey) -> String {
+    format!(
+        "the state of instance '{}' does not allow this rewind",
+        key.id
+    )
 }
 
 /// Returns the step from which the caller wants to rewind.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::selection::Counted;
 use crate::filter::{Clock, Filter};
+use crate::rewinds::Wanted;
 use crate::{render, retry};
 
 /// Number of failures that are stored with their reasons. They are part of the job's state, which every step rewrites.
@@ -35,6 +36,8 @@ pub(crate) enum Operation {
     Rewind,
     /// Rewinds from the step with this name. Nodes of earlier releases fail the job, too.
     RewindFrom(String),
+    /// Rewinds with options that need [`longhaul_types::Feature::RewindOptions`].
+    RewindWith(Wanted),
     Purge,
     Retry,
     /// Also fires the timers after a failure that are not known to be a backoff. Nodes of earlier releases fail the job.
@@ -51,11 +54,34 @@ impl Operation {
             BatchAction::Terminate => Self::Terminate,
             BatchAction::Restart if request.new_instance_ids == Some(false) => Self::Restart,
             BatchAction::Restart => Self::Copy,
-            BatchAction::Rewind => request.from.clone().map_or(Self::Rewind, Self::RewindFrom),
+            BatchAction::Rewind => match Wanted::from(request) {
+                wanted if wanted.needs_feature() => Self::RewindWith(wanted),
+                wanted => wanted.from.map_or(Self::Rewind, Self::RewindFrom),
+            },
             BatchAction::Purge => Self::Purge,
             BatchAction::Retry if request.no_hold == Some(true) => Self::GiveUp,
             BatchAction::Retry if request.force == Some(true) => Self::ForcedRetry,
             BatchAction::Retry => Self::Retry,
+        }
+    }
+
+    /// Returns the options of a rewind. They are empty for other operations.
+    pub(crate) fn rewind_options(&self) -> Wanted {
+        match self {
+            Self::RewindWith(wanted) => wanted.clone(),
+            Self::RewindFrom(step) => Wanted {
+                from: Some(step.clone()),
+                ..Wanted::default()
+            },
+            _ => Wanted::default(),
+        }
+    }
+
+    /// Returns whether it rewinds instances with this status.
+    pub(crate) fn rewinds(&self, status: Status) -> bool {
+        match self {
+            Self::RewindWith(wanted) if wanted.reopen => status.is_terminal(),
+            _ => self.action() == BatchAction::Rewind && status == Status::Failed,
         }
     }
 
@@ -67,7 +93,7 @@ impl Operation {
             Self::Terminate => "terminate",
             Self::Restart => "restart",
             Self::Copy => "restart with a new id",
-            Self::Rewind | Self::RewindFrom(_) => "rewind",
+            Self::Rewind | Self::RewindFrom(_) | Self::RewindWith(_) => "rewind",
             Self::Purge => "purge",
             Self::Retry | Self::ForcedRetry => "retry",
             Self::GiveUp => retry::GIVE_UP,
@@ -80,7 +106,7 @@ impl Operation {
             Self::Resume => BatchAction::Resume,
             Self::Terminate => BatchAction::Terminate,
             Self::Restart | Self::Copy => BatchAction::Restart,
-            Self::Rewind | Self::RewindFrom(_) => BatchAction::Rewind,
+            Self::Rewind | Self::RewindFrom(_) | Self::RewindWith(_) => BatchAction::Rewind,
             Self::Purge => BatchAction::Purge,
             Self::Retry | Self::ForcedRetry | Self::GiveUp => BatchAction::Retry,
         }
@@ -121,7 +147,7 @@ pub(crate) struct Job {
     /// The beginning of the pause of a restore during which it was created. Such a pause holds all other jobs of its task hub.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) created_in_pause: Option<u64>,
-    /// For a rewind: the failed sub-orchestrations of selected instances that have no outcome of their own. Those that are left at the
+    /// For a rewind: the sub-orchestrations of selected instances that have no outcome of their own. Those that are left at the
     /// end were rewound with their parents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) children: Option<Counted>,
@@ -272,6 +298,7 @@ impl Job {
             }
         };
         let failure = view.failure.as_ref().and_then(|it| render::decoded(it));
+        let rewind = self.operation.rewind_options();
         Batch {
             unmatched: self.unmatched(),
             with_parent: self.with_parent(),
@@ -287,10 +314,11 @@ impl Job {
             },
             force: (self.operation == Operation::ForcedRetry).then_some(true),
             no_hold: (self.operation == Operation::GiveUp).then_some(true),
-            from: match self.operation {
-                Operation::RewindFrom(step) => Some(step),
-                _ => None,
-            },
+            from: rewind.from,
+            call: rewind.call,
+            failed_call: rewind.failed_call.then_some(true),
+            drop_events: rewind.drop_events.then_some(true),
+            reopen: rewind.reopen.then_some(true),
             reason: self.reason,
             recursive: self.recursive,
             terms,

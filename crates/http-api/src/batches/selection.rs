@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use longhaul_engine::attention::Selector;
 use longhaul_engine::search::InstanceSearch;
 use longhaul_engine::{InstanceView, Status};
-use longhaul_http_types::{ActionPermit, BatchAction, BatchPlan, ErrorCode, Time, Zone};
+use longhaul_http_types::{
+    ActionPermit, BatchAction, BatchPlan, ErrorCode, Field, Term, Time, Zone,
+};
 use longhaul_types::InstanceId;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -19,7 +21,7 @@ use crate::retry;
 use crate::search;
 use crate::state::Dashboard;
 
-/// Maximum size of [`Counted::failed_with_parents`], because the state of a job is one payload.
+/// Maximum size of [`Counted::rewound_with_parents`], because the state of a job is one payload.
 const CHILDREN_MAX: usize = 10_000;
 
 /// The counted matches that a job has not reached yet. Every step stores them again, so they are hashes of 48 bits instead of ids:
@@ -37,11 +39,13 @@ impl Counted {
         )
     }
 
-    /// Returns the failed matches whose parent is one, too.
-    pub(crate) fn failed_with_parents(matches: &[InstanceView]) -> Self {
-        let failed = matches.iter().filter(|it| it.status == Status::Failed);
-        let ids = BTreeSet::from_iter(failed.clone().map(|it| &it.key.id));
-        let children = failed.filter(|it| it.parent.as_ref().is_some_and(|it| ids.contains(it)));
+    /// Returns the matches that the rewind of their parent, which is one too, may reach.
+    pub(crate) fn rewound_with_parents(matches: &[InstanceView], operation: &Operation) -> Self {
+        let rewound = matches.iter().filter(|it| operation.rewinds(it.status));
+        let ids = BTreeSet::from_iter(rewound.clone().map(|it| &it.key.id));
+        let children = rewound.filter(|it| {
+            it.status != Status::Completed && it.parent.as_ref().is_some_and(|it| ids.contains(it))
+        });
         Self(
             children
                 .take(CHILDREN_MAX)
@@ -90,6 +94,21 @@ pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), Refusal>
     };
     let message = format!("nothing was changed, because {reason}");
     Err(Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint))
+}
+
+/// Refuses a filter that would reopen instances without naming their status.
+pub(crate) fn check_names_status(terms: &[Term]) -> Result<(), Refusal> {
+    match terms
+        .iter()
+        .any(|it| it.field == Field::Status && !it.text.starts_with('-'))
+    {
+        true => Ok(()),
+        false => Err(
+            Refusal::invalid("with reopen, the filter must name the statuses to rewind")
+                .about("q")
+                .hint("add status:terminated or status:completed to the filter"),
+        ),
+    }
 }
 
 /// Parses the filter of a job as it was meant at the time `as_of`.
@@ -162,6 +181,7 @@ pub(crate) async fn permit(
     };
     let mut permit = match operation {
         Operation::GiveUp => ActionPermit::no("nothing is held in this instance"),
+        Operation::RewindWith(wanted) if wanted.reopen => allowed_actions::of(status).reopen,
         _ => allowed_actions::in_batch(action, status),
     };
     // Held work can be retried in any status.
@@ -199,6 +219,7 @@ mod tests {
                 sample: Vec::new(),
                 terms: Vec::new(),
                 not_found: Vec::new(),
+                rewinds: None,
             };
             assert_eq!(check_at_most(&plan, 5).is_ok(), is_accepted, "{plan:?}");
         }

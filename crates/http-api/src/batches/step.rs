@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use longhaul_dispatch::NextMismatch;
 use longhaul_engine::search::{Direction, InstanceSearch};
-use longhaul_engine::{InstanceKey, InstanceView, Status};
+use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{BatchAction, ErrorCode, Time};
 use longhaul_limiter::id_with_tenants;
 use longhaul_partition::Awaited;
@@ -23,6 +23,7 @@ use crate::cursor;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::retry::{self, Timers};
+use crate::rewinds;
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub};
 
@@ -325,7 +326,7 @@ impl Change<'_> {
                 .is_some_and(|it| selection::has_ended_since(&now, it));
         if self.wanted.is_some_and(|it| !it.admits_view(&now)) {
             Outcome::Unmatched
-        } else if has_run || now.status != Status::Failed {
+        } else if has_run || !self.operation.rewinds(now.status) {
             Outcome::NotFailed(reason)
         } else {
             Outcome::Skipped(reason)
@@ -369,8 +370,11 @@ impl Change<'_> {
         match operation {
             Operation::Suspend => dashboard.suspend_live(hub, &view.key, reason).await?,
             Operation::Resume => dashboard.resume(hub, id, reason).await?,
-            Operation::Rewind => dashboard.rewind(hub, id, reason, None).await?,
-            Operation::RewindFrom(step) => dashboard.rewind(hub, id, reason, Some(&step)).await?,
+            Operation::Rewind | Operation::RewindFrom(_) | Operation::RewindWith(_) => {
+                let wanted = operation.rewind_options();
+                let execution = wanted.needs_feature().then(|| view.execution.clone());
+                rewinds::rewind(dashboard, (hub, &view.key), &wanted, execution, reason).await?;
+            }
             Operation::Terminate => {
                 let output = reason.map(|reason| as_output(&reason));
                 let recursive = recursive.unwrap_or(true);

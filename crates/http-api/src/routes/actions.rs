@@ -8,7 +8,7 @@ use longhaul_http_types::{
     ActionPermit, Actions, ErrorCode, InstanceRef, PurgeRequest, Purged, RaiseEventRequest,
     ReasonRequest, RestartRequest, Retried, RetryRequest, Status, TerminateRequest,
 };
-use longhaul_types::Feature;
+use longhaul_types::{ExecutionId, Feature};
 
 use super::instance::{key, view};
 use super::orchestrations::input;
@@ -21,6 +21,7 @@ use crate::json::Body;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::retry::{self, Timers};
+use crate::rewinds::{self, Wanted};
 use crate::state::{Dashboard, Hub};
 
 /// Returns the key of an instance if it currently allows the action that `of` selects.
@@ -55,8 +56,12 @@ fn done(key: &InstanceKey) -> Answer<InstanceRef> {
 }
 
 fn only_reason(request: ReasonRequest) -> Result<Option<String>, Refusal> {
-    match request.from {
-        Some(_) => Err(Refusal::invalid("from is only valid with the rewind action").about("from")),
+    Wanted::from(&request).forbid()?;
+    match request.execution_id {
+        Some(_) => Err(
+            Refusal::invalid("executionId is only valid with the rewind action")
+                .about("executionId"),
+        ),
         None => Ok(request.reason),
     }
 }
@@ -133,7 +138,7 @@ pub(super) async fn suspend(
     done(&key)
 }
 
-/// Resumes a suspfinished instance.
+/// Resumes a suspended instance.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/resume", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -181,7 +186,8 @@ pub(super) async fn restart(
     answer(InstanceRef { instance_id })
 }
 
-/// Rewinds a failed instance to just before the failure or a chosen step, and resumes from there.
+/// Rewinds a failed instance to just before the failure or a chosen step, and resumes from there. With `reopen`, also rewinds a
+/// completed or terminated instance.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewind", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -190,11 +196,19 @@ pub(super) async fn rewind(
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", |it| it.rewind).await?;
-    let id = key.id.as_str().to_owned();
-    dashboard
-        .rewind(&hub.name, id, how.reason, how.from.as_deref())
-        .await?;
+    let wanted = Wanted::from(&how);
+    wanted.check(&dashboard)?;
+    let permit = |it: Actions| if wanted.reopen { it.reopen } else { it.rewind };
+    let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", permit).await?;
+    let execution = how.execution_id.map(ExecutionId::new);
+    rewinds::rewind(
+        &dashboard,
+        (&hub.name, &key),
+        &wanted,
+        execution,
+        how.reason,
+    )
+    .await?;
     done(&key)
 }
 

@@ -27,6 +27,7 @@ use crate::filter::{Clock, Filter};
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
+use crate::rewinds::{self, Wanted};
 use crate::search::{self, search};
 use crate::state::{Dashboard, Hub, to_hub};
 use crate::unmatched::{self, Report};
@@ -51,8 +52,10 @@ pub(super) async fn create(
     Body(request): Body<BatchRequest>,
 ) -> Result<(StatusCode, Json<serde_json::Value>), Refusal> {
     let hub = dashboard.hub(&hub)?;
-    if request.from.is_some() && request.action != BatchAction::Rewind {
-        return Err(Refusal::invalid("from is only valid with the rewind action").about("from"));
+    let rewind = Wanted::from(&request);
+    match request.action {
+        BatchAction::Rewind => rewind.check(&dashboard)?,
+        _ => rewind.forbid()?,
     }
     if request.no_hold == Some(true) {
         if request.action != BatchAction::Retry {
@@ -73,8 +76,11 @@ pub(super) async fn create(
         dashboard.router().require(Feature::ForcedBatchRetries)?;
     }
     let (mut target, terms) = target(&dashboard, &request)?;
+    if rewind.reopen && request.instance_ids.is_none() {
+        selection::check_names_status(&terms)?;
+    }
     let operation = Operation::of(&request);
-    let (mut plan, matches) = plan(&dashboard, &hub, &operation, &target).await?;
+    let (mut plan, matches, eligible) = plan(&dashboard, &hub, &operation, &target).await?;
     plan.terms = terms;
     // A caller that confirms a plan has seen its warnings.
     if let Target::Found {
@@ -101,6 +107,12 @@ pub(super) async fn create(
     if request.dry_run.unwrap_or(false) {
         audit::notes().object("plan a batch job", selection);
         plan.sample = attention::rows(&dashboard, &matches[..matches.len().min(SAMPLE)]).await;
+        if request.action == BatchAction::Rewind {
+            // A plan is still useful without this part.
+            plan.rewinds = rewinds::batch::preview(&dashboard, &hub.name, &rewind, eligible)
+                .await
+                .ok();
+        }
         return Ok(respond(StatusCode::OK, serde_json::to_value(plan)));
     }
     if let Target::Found { counted, .. } = &mut target {
@@ -126,7 +138,7 @@ pub(super) async fn create(
         recursive: request.recursive,
         expected: plan.complete.then_some(plan.matches),
         children: (request.action == BatchAction::Rewind)
-            .then(|| Counted::failed_with_parents(&matches)),
+            .then(|| Counted::rewound_with_parents(&matches, &operation)),
         ..Job::new(hub.name.clone(), operation, target)
     };
     let client = dashboard.make_jobs_hub().await?;
@@ -157,7 +169,9 @@ pub(super) async fn create(
 fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<Term>), Refusal> {
     let now = dashboard.now();
     let as_of = request.as_of.map_or(now, |as_of| as_of.min(now));
-    let is_planned = request.as_of.is_some() || request.dry_run == Some(true);
+    // With a time, a step that runs twice does not reopen the instances that have finished since its first run.
+    let is_planned =
+        request.as_of.is_some() || request.dry_run == Some(true) || request.reopen == Some(true);
     match (&request.instance_ids, &request.q) {
         (Some(_), Some(_)) => Err(Refusal::invalid("instanceIds and q cannot be combined")
             .about("q")
@@ -198,13 +212,14 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
     }
 }
 
-/// Counts the matching instances, as [`search::each`] finds them. Returns them beside a plan without a sample and terms.
+/// Counts the matching instances, as [`search::each`] finds them. Returns a plan without a sample and terms, the matches, and
+/// the keys of those that are eligible.
 async fn plan(
     dashboard: &Dashboard,
     hub: &Hub,
     operation: &Operation,
     target: &Target,
-) -> Result<(BatchPlan, Vec<InstanceView>), Refusal> {
+) -> Result<(BatchPlan, Vec<InstanceView>, Vec<InstanceKey>), Refusal> {
     let mut plan = BatchPlan {
         as_of: target.as_of(),
         matches: 0,
@@ -213,6 +228,7 @@ async fn plan(
         sample: Vec::new(),
         terms: Vec::new(),
         not_found: Vec::new(),
+        rewinds: None,
     };
     let mut matches = Vec::new();
     match target {
@@ -247,16 +263,17 @@ async fn plan(
         }
     }
     plan.matches = matches.len() as u64;
-    let as_of = plan.as_of;
+    let (as_of, mut eligible) = (plan.as_of, Vec::new());
     for lot in matches.chunks(CHECKED_AT_ONCE) {
         let permits = lot
             .iter()
             .map(|view| selection::permit(dashboard, operation, view, as_of));
-        for permit in join_all(permits).await {
-            plan.eligible += u64::from(permit?.allowed);
+        for (view, permit) in lot.iter().zip(join_all(permits).await) {
+            eligible.extend(permit?.allowed.then(|| view.key.clone()));
         }
     }
-    Ok((plan, matches))
+    plan.eligible = eligible.len() as u64;
+    Ok((plan, matches, eligible))
 }
 
 /// Returns the match at a position without the payloads that a plan does not show.

@@ -201,6 +201,7 @@ impl Group {
             number: first.id,
             kind: first.kind,
             name: first.name.clone(),
+            call: None,
             display_name: first.display_name.clone(),
             input: first.input.clone(),
             state: match last.end.as_ref().map(|it| &it.outcome) {

@@ -26,6 +26,7 @@ use crate::history;
 use crate::queues::{self, QueueFacts};
 use crate::refusal::Refusal;
 use crate::render;
+use crate::rewinds::advice::Situation;
 use crate::state::{Dashboard, Hub};
 use crate::steps::origin::{self, Origin};
 use crate::steps::other_failures;
@@ -170,7 +171,7 @@ async fn one(
         failure: ending.failure,
         origin: ending.origin,
         other_failures: ending.other_failures,
-        failed_ancestor: ending.failed_ancestor,
+        situation: ending.situation,
         calls: past.calls,
         holders,
         queues,
@@ -223,7 +224,7 @@ struct Ending {
     failure: Option<bytes::Bytes>,
     origin: Option<Origin>,
     other_failures: Vec<FailedStep>,
-    failed_ancestor: Option<InstanceId>,
+    situation: Situation,
 }
 
 /// Reads how an instance has ended. Without these facts, the explanation is only less precise, so errors are ignored.
@@ -232,10 +233,10 @@ async fn ending(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspectio
     match inspection.record.status {
         Some(Status::Failed) => {
             let router = dashboard.router();
-            let (view, origin, ancestor) = tokio::join!(
+            let (view, origin, situation) = tokio::join!(
                 view(),
                 origin::find(router, key),
-                router.topmost_failed_ancestor(key)
+                Situation::read(router, key)
             );
             let origin = origin.ok().flatten();
             let others = match &origin {
@@ -247,7 +248,7 @@ async fn ending(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspectio
                 failure: view.and_then(|it| it.failure),
                 origin,
                 other_failures: others.unwrap_or_default(),
-                failed_ancestor: ancestor.ok().flatten(),
+                situation: situation.unwrap_or_default(),
             }
         }
         Some(Status::Terminated) => {

@@ -34,6 +34,7 @@ use longhaul_types::{InstanceId, Timestamp};
 
 use crate::queues::QueueFacts;
 use crate::render;
+use crate::rewinds::advice::Situation;
 use crate::steps::origin::Origin;
 
 pub(crate) use gather::instance;
@@ -69,8 +70,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) origin: Option<Origin>,
     /// The steps in parallel branches that failed with other errors.
     pub(crate) other_failures: Vec<FailedStep>,
-    /// The topmost ancestor that has failed with it.
-    pub(crate) failed_ancestor: Option<InstanceId>,
+    /// The facts that decide which rewinds repair it.
+    pub(crate) situation: Situation,
     /// Calls of entities without a result.
     pub(crate) calls: Vec<Call>,
     /// Holders of locks, by entity, as far as they were looked up.

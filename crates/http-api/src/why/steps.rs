@@ -46,26 +46,7 @@ impl Facts<'_> {
                 attempts
             );
         }
-        let (remedy, effect) = match is_mismatch {
-            true => (
-                "deploy the previous code, or remove nondeterministic calls, such as reading the clock",
-                "continues it",
-            ),
-            false => ("fix the error", "runs the failed steps again"),
-        };
-        let mut advice = phrase!(
-            "{remedy}, then `longhaul instance rewind {id} --hub {hub}` {effect}",
-            remedy,
-            effect,
-            id = Phrase::name(self.failed_ancestor.as_ref().unwrap_or(self.id)),
-            hub = Phrase::name(self.hub),
-        );
-        if let Some(ancestor) = &self.failed_ancestor {
-            advice += phrase!(
-                "; {ancestor} failed because of this sub-orchestration, and rewinding it rewinds both",
-                ancestor = Phrase::name(ancestor)
-            );
-        }
+        let mut advice = self.repair(is_mismatch);
         advice += is_mismatch.then_some(non_determinism::PREVENTION);
         advice += self.recommend_holding();
         Reason {
@@ -77,6 +58,34 @@ impl Facts<'_> {
             non_deterministic: is_mismatch.then_some(true),
             ..reason(ReasonKind::Ended, text).with_advice(advice)
         }
+    }
+
+    /// Advises how to repair an instance that has failed.
+    fn repair(&self, is_mismatch: bool) -> Phrase {
+        let (remedy, effect) = match is_mismatch {
+            true => (
+                "deploy the previous code, or remove nondeterministic calls, such as reading the clock",
+                "continues it",
+            ),
+            false => ("fix the error", "runs the failed steps again"),
+        };
+        if let Some(advice) = self.situation.advice(self.hub, self.id) {
+            return phrase!("{remedy}, then {advice}", remedy, advice);
+        }
+        let top = self.situation.top.as_ref();
+        let advice = phrase!(
+            "{remedy}, then `longhaul instance rewind {id} --hub {hub}` {effect}",
+            remedy,
+            effect,
+            id = Phrase::name(top.unwrap_or(self.id)),
+            hub = Phrase::name(self.hub),
+        );
+        advice + top.map(|ancestor| {
+            phrase!(
+                "; {ancestor} failed because of this sub-orchestration, and rewinding it rewinds both",
+                ancestor = Phrase::name(ancestor)
+            )
+        })
     }
 
     /// Returns the whole error, if the instance or a sub-orchestration has failed because its code does not fit its history.

@@ -165,7 +165,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
         flag: None,
         progress: Progress::default(),
         failure: None,
-        failed_ancestor: None,
+        situation: Default::default(),
         calls: Vec::new(),
         holders: BTreeMap::new(),
         queues: QueueFacts {

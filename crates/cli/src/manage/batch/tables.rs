@@ -2,10 +2,10 @@
 
 use longhaul_http_types::{
     Batch, BatchAction, BatchFailures, BatchList, BatchOutcome, BatchOutcomeCounts, BatchPlan,
-    BatchRequest, BatchState,
+    BatchRequest, BatchState, ReasonRequest,
 };
 
-use super::super::instance;
+use super::super::{instance, rewind};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::text::{one_line, or_dash};
@@ -145,6 +145,9 @@ pub(super) fn planned(
         });
         text.push(instance::tables::rows(&plan.sample, false, clock));
     }
+    if let Some(rewinds) = &plan.rewinds {
+        text.push(rewind::batch_planned(rewinds, request.from.is_some()));
+    }
     text
 }
 
@@ -223,9 +226,21 @@ pub(super) fn one(job: &Batch) -> Document {
         _ if job.force == Some(true) => ", forced",
         _ => "",
     };
+    let options = ReasonRequest {
+        from: job.from.clone(),
+        call: job.call,
+        failed_call: job.failed_call,
+        drop_events: job.drop_events,
+        reopen: job.reopen,
+        ..ReasonRequest::default()
+    };
+    let flags = rewind::Flags(&options);
     let mut said = vec![
         ("job", job.id.clone()),
-        ("does", format!("{} {}{how}", job.action.name(), which(job))),
+        (
+            "does",
+            format!("{} {}{flags}{how}", job.action.name(), which(job)),
+        ),
         ("state", state(job).to_owned()),
         ("progress", progress(job)),
     ];

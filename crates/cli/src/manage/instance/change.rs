@@ -7,9 +7,10 @@ use longhaul_http_types::{
 use serde::Serialize;
 
 use super::super::input::{Input, time};
+use super::super::rewind::{self, RewindArgs};
 use super::super::wait::until;
 use super::tables::late_events;
-use super::{Api, Goal, Identified, Reasoned, StartArgs, shown};
+use super::{Api, Goal, Identified, Reasoned, StartArgs, explain, shown};
 use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::text::one_line;
@@ -130,12 +131,21 @@ pub(super) async fn purge(
 
 pub(super) async fn rewind(
     reasoned: Reasoned,
-    from: Option<String>,
+    options: &RewindArgs,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let Reasoned { named, reason } = reasoned;
-    let request = ReasonRequest { reason, from };
-    ask(named, "rewind", &request, "rewound", session).await
+    // The plan only supplies warnings, so the rewind goes ahead without it.
+    let plan = explain::read_plan(&named, options).await.ok();
+    let request = ReasonRequest {
+        reason,
+        ..options.request()
+    };
+    let outcome = ask(named, "rewind", &request, "rewound", session).await?;
+    if let Some(warnings) = plan.as_ref().and_then(rewind::warnings) {
+        session.tell(warnings);
+    }
+    Ok(outcome)
 }
 
 /// Retries the work of an instance or entity now. `kind` is the part of its path in the API.
@@ -183,7 +193,10 @@ pub(super) async fn for_reason(
     ask(
         named,
         action,
-        &ReasonRequest { reason, from: None },
+        &ReasonRequest {
+            reason,
+            ..ReasonRequest::default()
+        },
         done,
         session,
     )

@@ -5,14 +5,15 @@ use longhaul_http_types::{
     StepOutcome, Term,
 };
 
+use super::super::rewind::{self, RewindArgs};
 use super::super::selection::{Warnings, list_command};
 use super::super::wait::other_failure;
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
-use crate::exit_code::{Failure, Outcome};
+use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
-use crate::text::{one_line, or_dash};
+use crate::text::or_dash;
 
 pub(super) async fn causes(
     args: CausesArgs,
@@ -113,97 +114,37 @@ fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
 
 pub(super) async fn rewind_plan(
     named: Identified,
-    from: Option<String>,
+    options: &RewindArgs,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let api = Api::open_hub(&named.target)?;
-    let path = api.in_hub(&["orchestrations", &named.id, "rewind-plan"]);
-    let parameters = from.as_deref().map(|step| ("from", step));
-    let plan: RewindPlan = api.get(&path, parameters.as_slice()).await?;
-    let table = planned(&plan);
-    session.say(named.target.target.output, shown(&plan, table))?;
+    let plan = read_plan(&named, options).await?;
+    session.say(
+        named.target.target.output,
+        shown(&plan, rewind::planned(&plan)),
+    )?;
     Ok(Outcome::Done)
 }
 
-fn planned(plan: &RewindPlan) -> Document {
-    let activities = plan.activities.iter().map(|it| {
-        vec![
-            "activity".to_owned(),
-            format!("#{}", it.task_id),
-            it.instance_id
-                .as_ref()
-                .map_or(it.name.clone(), |id| format!("{} in {id}", it.name)),
-            or_dash(it.failure.as_deref()),
-        ]
-    });
-    let children = plan.sub_orchestrations.iter().map(|it| {
-        vec![
-            "sub-orchestration".to_owned(),
-            format!("#{}", it.task_id),
-            format!("{} {}", it.name, it.instance_id),
-            or_dash(it.failure.as_deref()),
-        ]
-    });
-    let rows: Vec<_> = activities.chain(children).collect();
-    let mut document = Document::from(match rows.is_empty() {
-        true => {
-            "No activity or sub-orchestration runs again, but a failed entity call may. If your code handled a failure, select that step with --from.\n"
-        }
-        false => "These run again:\n",
-    });
-    if !rows.is_empty() {
-        document.push(Document::table(
-            &["KIND", "TASK", "NAME", "FAILURE"],
-            rows,
-            Fit {
-                optional: &["TASK", "KIND"],
-                names: &[],
-                sentence: Some("FAILURE"),
-            },
-        ));
+pub(super) async fn read_plan(
+    named: &Identified,
+    options: &RewindArgs,
+) -> Result<RewindPlan, Failure> {
+    let api = Api::open_hub(&named.target)?;
+    let path = api.in_hub(&["orchestrations", &named.id, "rewind-plan"]);
+    let parameters = options.parameters();
+    let parameters = Vec::from_iter(
+        parameters
+            .iter()
+            .map(|(name, value)| (*name, value.as_str())),
+    );
+    let plan: RewindPlan = api.get(&path, &parameters).await?;
+    match options.is_newer_than(&plan) {
+        true => Err(Failure::new(
+            FailureKind::Refused,
+            "this node does not support --call, --drop-events and --reopen; upgrade the cluster to release 0.5",
+        )),
+        false => Ok(plan),
     }
-    if let Some(more) = plan.more {
-        document.push(format!("and {more} more\n"));
-    }
-    for child in &plan.sub_orchestrations {
-        if let Some(because) = &child.starts_again {
-            let parent = child.parent_id.as_ref().map(|id| format!(", below {id},"));
-            let (id, parent) = (&child.instance_id, parent.unwrap_or_default());
-            let line = one_line(&format!(
-                "{id}{parent} starts again from its beginning: {because}."
-            ));
-            document.push(format!("{line}\n"));
-        }
-    }
-    if let Some(unchecked) = plan.unchecked {
-        document.push(format!(
-            "Additional sub-orchestrations were not checked and may start again: {unchecked}.\n"
-        ));
-    }
-    if let Some(ancestor) = plan.failed_ancestor.as_deref().map(one_line) {
-        document.push(format!("{ancestor} also failed as a result, and stays failed. Rewind it to recover both instances.\n"));
-    }
-    document.push(match plan.kept {
-        1 => "1 result is kept.\n".to_owned(),
-        kept => format!("{kept} results are kept.\n"),
-    });
-    if let Some(events) = plan.late_events {
-        document.push(match events.kept {
-            1 => "1 late event will be delivered.\n".to_owned(),
-            kept => format!("{kept} late events will be delivered.\n"),
-        });
-        if events.dropped > 0 {
-            document.push(format!(
-                "Events dropped over the limit: {}. Send them again after the rewind.\n",
-                events.dropped
-            ));
-        }
-    }
-    if !plan.steps.is_empty() {
-        let steps = one_line(&plan.steps.join(", "));
-        document.push(format!("Steps for --from: {steps}\n"));
-    }
-    document
 }
 
 pub(super) async fn compare(

@@ -96,15 +96,15 @@ pub enum InstanceCommand {
         #[arg(long)]
         same_id: bool,
     },
-    /// Resume a failed instance from just before the failure
+    /// Resume a finished instance from its failure or from an earlier step
     Rewind {
         /// The instance, and the reason
         #[command(flatten)]
         reasoned: Reasoned,
-        /// Rerun everything from the first call to this activity or sub-orchestration [default: only the failed steps]
-        #[arg(long, value_name = "STEP", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-        from: Option<String>,
-        /// Show which activities and sub-orchestrations would run again, without rewinding
+        /// Where to start
+        #[command(flatten)]
+        options: super::rewind::RewindArgs,
+        /// Show which steps would run again, without rewinding
         #[arg(long)]
         dry_run: bool,
     },
@@ -315,12 +315,12 @@ pub(super) async fn execute(
         InstanceCommand::Resume(it) => change::for_reason(it, "resume", "resumed", session).await,
         InstanceCommand::Rewind {
             reasoned,
-            from,
-            dry_run: true,
-        } => explain::rewind_plan(reasoned.named, from, session).await,
-        InstanceCommand::Rewind { reasoned, from, .. } => {
-            change::rewind(reasoned, from, session).await
-        }
+            options,
+            dry_run,
+        } => match dry_run {
+            true => explain::rewind_plan(reasoned.named, &options, session).await,
+            false => change::rewind(reasoned, &options, session).await,
+        },
         InstanceCommand::Retry {
             named,
             force,

@@ -22,10 +22,14 @@ fn outcome(second: u32, by_status: Value) -> Value {
     })
 }
 
+fn plan() -> Value {
+    json!({ "asOf": NOW, "matches": 4, "complete": true, "eligible": 3, "sample": [], "terms": [] })
+}
+
 #[tokio::test]
 async fn the_job_has_the_time_of_the_plan_that_was_confirmed() {
     let api = FakeApi::start().await;
-    api.answer(200, json!({ "asOf": NOW, "matches": 4, "complete": true, "eligible": 3, "sample": [], "terms": [] }));
+    api.answer(200, plan());
     api.answer(202, job("b1"));
     let ended = answered(&api, &REWIND, Some(|| Ok("default".to_owned()))).await;
     assert!(
@@ -65,6 +69,7 @@ async fn children_that_were_rewound_with_a_parent_are_counted_once() {
 async fn waiting_ends_with_the_outcome() {
     for output in ["table", "json"] {
         let api = FakeApi::start().await;
+        api.answer(200, plan());
         api.answer(202, job("b1"));
         api.answer(200, outcome(0, json!({ "Running": 3 })));
         api.answer(200, outcome(1, json!({ "Failed": 2, "Completed": 1 })));
@@ -89,6 +94,7 @@ async fn waiting_ends_with_the_outcome() {
 #[tokio::test]
 async fn instances_that_do_not_end_are_not_waited_for() {
     let api = FakeApi::start().await;
+    api.answer(200, plan());
     api.answer(202, job("b1"));
     api.answer(200, outcome(0, json!({ "Running": 3 })));
     for second in [20, 40, 50] {
@@ -98,7 +104,7 @@ async fn instances_that_do_not_end_are_not_waited_for() {
         );
     }
     let ended = typed(&api, &[&REWIND[..], &["--yes", "--wait"]].concat()).await;
-    assert_eq!((ended.code, api.asked().len()), (0, 5), "{ended:?}");
+    assert_eq!((ended.code, api.asked().len()), (0, 6), "{ended:?}");
     assert!(
         ended.progress.contains("2 instances are still running"),
         "{ended:?}"

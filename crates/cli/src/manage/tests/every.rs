@@ -203,11 +203,6 @@ async fn changing_commands_send_the_right_requests() {
             format!("{in_hub}/orchestrations/a/resume {{}}"),
         ),
         (
-            "instance rewind a --reason paid",
-            instance.clone(),
-            format!("{in_hub}/orchestrations/a/rewind {{\"reason\":\"paid\"}}"),
-        ),
-        (
             "instance terminate a",
             instance.clone(),
             format!("{in_hub}/orchestrations/a/terminate {{\"recursive\":true}}"),

@@ -23,6 +23,14 @@ const COMPARED_MAX: usize = 100;
 pub enum Advice {
     /// A plain rewind runs the failed steps again.
     Rewind,
+    /// The same, but the turn that failed has started actions that the code did not await, such as signals. If they have undone earlier
+    /// steps, the instance has to be rewound from the first of those.
+    RewindUnlessUndone {
+        /// The last step that has failed.
+        failed: Step,
+        /// The actions.
+        later: Vec<Repeat>,
+    },
     /// No step has failed, so the code has to be fixed before a plain rewind.
     FixCode,
     /// The code has handled the failure of a step, so a plain rewind does not run it again. The instance can be rewound from that
@@ -51,9 +59,10 @@ impl Advice {
     pub fn options(&self) -> RewindOptions {
         match self {
             Self::FromCall { failed, .. } => failed.as_start().into(),
-            Self::Rewind | Self::FixCode | Self::RewindOrFromCall { .. } => {
-                RewindOptions::default()
-            }
+            Self::Rewind
+            | Self::RewindUnlessUndone { .. }
+            | Self::FixCode
+            | Self::RewindOrFromCall { .. } => RewindOptions::default(),
         }
     }
 }
@@ -69,7 +78,7 @@ pub fn advise(subject: &Subject, level: FeatureLevel) -> Option<Advice> {
     let entries = entries(events);
     let steps = steps::of_entries(events, &entries);
     let end = |step: &Step| step.end.map(|it| it.place);
-    let later = |step: &Step| {
+    let later = |step: &Step| -> Vec<Repeat> {
         let later = entries.iter().filter(|it| Some(it.place) > end(step));
         let later = plan::repeats(later, &steps).into_iter();
         later.map(|(_, repeat)| repeat).collect()
@@ -87,7 +96,23 @@ pub fn advise(subject: &Subject, level: FeatureLevel) -> Option<Advice> {
             failed: named.clone(),
             later: later(named),
         },
-        _ if !undone.places.is_empty() => Advice::Rewind,
+        _ if !undone.places.is_empty() => {
+            let is_in_last_turn = |it: &Repeat| undone.last_turn.binary_search(&it.place).is_ok();
+            let last = failed.filter(|it| is_removed(it)).max_by_key(|it| end(it));
+            let last = last.map(|step| {
+                (
+                    step,
+                    Vec::from_iter(later(step).into_iter().filter(is_in_last_turn)),
+                )
+            });
+            match last {
+                Some((step, later)) if !later.is_empty() => Advice::RewindUnlessUndone {
+                    failed: step.clone(),
+                    later,
+                },
+                _ => Advice::Rewind,
+            }
+        }
         _ => {
             let error = events.last().and_then(|it| final_failure(it));
             let is_quoted = |step: &Step| {

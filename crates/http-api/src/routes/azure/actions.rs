@@ -6,12 +6,14 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderName, StatusCode, header};
 use longhaul_auth::Right;
+use longhaul_engine::InstanceKey;
 use longhaul_http_types::{ErrorCode, JsonText, Time, encoded};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, PurgeInstancesRequest,
     SkipGracefulOrchestrationTerminationsRequest, purge_instances_request,
 };
+use longhaul_types::InstanceId;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -21,6 +23,7 @@ use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
+use crate::rewinds::{self, Wanted};
 use crate::state::{Dashboard, Hub, to_hub};
 
 #[derive(Debug, Deserialize)]
@@ -80,7 +83,7 @@ async fn apply(
         .ok_or_else(|| format!("it has more than {EVENT_VALUES_MAX} fields and elements"))
         .and_then(wire::event);
     let event = event.map_err(|why| Refusal::invalid(format!("invalid history event: {why}")))?;
-    let hub = &hub.name;
+    let (hub, hub_id) = (&hub.name, hub.id);
     caller.need(
         match event.event_type {
             Some(EventType::EventRaised(_)) => Right::Start,
@@ -101,7 +104,8 @@ async fn apply(
                 .await
         }
         Some(EventType::ExecutionRewound(it)) => {
-            dashboard.rewind(hub, instance_id, it.reason, None).await
+            let key = InstanceKey::new(hub_id, InstanceId::trusted(instance_id));
+            rewinds::rewind(dashboard, (hub, &key), &Wanted::default(), None, it.reason).await
         }
         Some(EventType::EventRaised(it)) => {
             dashboard

@@ -96,7 +96,10 @@ fn a_failure_has_its_cause_its_step_and_the_command_to_retry() {
 fn a_child_advises_the_rewind_of_the_topmost_instance_that_has_failed_with_it() {
     let inspection = with_status(Status::Failed);
     let why = explain(&Facts {
-        failed_ancestor: Some(longhaul_types::InstanceId::trusted("import")),
+        situation: crate::rewinds::advice::Situation {
+            top: Some(longhaul_types::InstanceId::trusted("import")),
+            ..Default::default()
+        },
         ..facts(&inspection, &[])
     });
     let advice = why.reasons[0].advice.as_ref().expect("it has advice");

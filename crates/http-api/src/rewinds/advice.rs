@@ -1,0 +1,341 @@
+//! Advises how to repair a failed instance. The server cannot know what a step did, so it offers choices if the code may have
+//! compensated for the failure.
+
+use longhaul_engine::rewind::{
+    self, Advice, FromStep, ParentCallState, Repeat, Step, StepOutcome, WorkKind,
+};
+use longhaul_engine::{InstanceKey, Status};
+use longhaul_http_types::{Phrase, RewindChoice, phrase};
+use longhaul_routing::{Parent, ReadError, Router};
+use longhaul_types::{Feature, InstanceId};
+
+use super::words;
+
+/// Maximum number of instances whose choices are spelled out.
+const DECISIONS_MAX: usize = 3;
+/// Maximum number of parents that are followed although they have caught the failure.
+const CATCHING_PARENTS_MAX: usize = 20;
+
+/// The facts about an instance's tree that decide which rewinds repair it.
+#[derive(Debug, Default)]
+pub(crate) struct Situation {
+    /// The topmost ancestor whose plain rewind reaches the instance.
+    pub(crate) failed_ancestor: Option<InstanceId>,
+    /// The topmost ancestor that has failed with the instance, even after catching its failure.
+    pub(crate) top: Option<InstanceId>,
+    /// The parent of `top`, or else of the instance, if it will retry the call or has gone on without it.
+    pub(crate) parent: Option<Parent>,
+    /// The instances for which a plain rewind is not enough or not safe, in the order in which to rewind them.
+    pub(crate) decisions: Vec<Decision>,
+    /// Number of further ones.
+    pub(crate) more: usize,
+    /// Whether the cluster cannot rewind from a single call yet.
+    pub(crate) needs_upgrade: bool,
+}
+
+/// An instance whose code went on after a step had failed.
+#[derive(Debug)]
+pub(crate) struct Decision {
+    pub(crate) instance: InstanceId,
+    pub(crate) failed: Step,
+    /// The steps that started after the failure.
+    pub(crate) later: Vec<Repeat>,
+    pub(crate) plain: Plain,
+    /// The first step, if any step has succeeded that the later ones could have undone.
+    pub(crate) first: Option<FromStep>,
+}
+
+/// The effect of a plain rewind on an instance whose code went on after a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Plain {
+    /// None: the instance fails again with the error of the step.
+    Useless,
+    /// It runs no step, but the instance's error may be unrelated to the step.
+    ForFixedCode,
+    /// It runs the failed step, and keeps the later ones.
+    KeepsLaterSteps,
+    /// It runs the failed step. The later ones were started in the turn that failed, and stay in effect.
+    KeepsLastTurn,
+}
+
+/// A rewind, and when to choose it.
+pub(super) struct Choice {
+    from: Option<FromStep>,
+    text: Phrase,
+}
+
+impl Situation {
+    /// Reads the situation of an instance. It is empty unless the instance has failed.
+    pub(crate) async fn read(router: &Router, key: &InstanceKey) -> Result<Self, ReadError> {
+        let in_hub = |id: &InstanceId| InstanceKey::new(key.hub, id.clone());
+        let view = router.client(key).view(key).await?;
+        if view.is_none_or(|it| it.status != Status::Failed) {
+            return Ok(Self::default());
+        }
+        let failed_ancestor = router.topmost_failed_ancestor(key).await?;
+        let mut top = failed_ancestor.as_ref().map_or_else(|| key.clone(), in_hub);
+        let mut parent = router.parent_of(&top).await?;
+        for _ in 0..CATCHING_PARENTS_MAX {
+            let Some(failed) = parent.take_if(|it| {
+                it.status == Status::Failed && it.call.state == ParentCallState::Handled
+            }) else {
+                break;
+            };
+            top = in_hub(&failed.instance);
+            top = router
+                .topmost_failed_ancestor(&top)
+                .await?
+                .as_ref()
+                .map_or(top, in_hub);
+            parent = router.parent_of(&top).await?;
+        }
+        let advised = router.advise_rewind(&top).await?.into_iter();
+        let mut decisions =
+            Vec::from_iter(advised.filter_map(|it| Decision::of(it.instance, it.advice)));
+        for decision in &mut decisions {
+            if let Some((_, subject)) = router.rewind_subject(&in_hub(&decision.instance)).await? {
+                decision.find_first(&rewind::steps(&subject.events));
+            }
+        }
+        decisions.retain(Decision::is_needed);
+        let more = decisions.len().saturating_sub(DECISIONS_MAX);
+        if more > 0 {
+            // The last one may be `top`, whose rewind is needed in any case.
+            decisions.drain(DECISIONS_MAX - 1..decisions.len() - 1);
+        }
+        let has_gone_on = |it: &Parent| {
+            matches!(
+                it.call.state,
+                ParentCallState::Awaited | ParentCallState::Retrying | ParentCallState::Handled
+            )
+        };
+        Ok(Self {
+            failed_ancestor,
+            top: (top != *key).then_some(top.id),
+            parent: parent.filter(has_gone_on),
+            decisions,
+            more,
+            needs_upgrade: !router.has(Feature::RewindOptions),
+        })
+    }
+
+    /// Returns the advice for the instance `id`, which follows "fix the error, then"; `None` if a plain rewind of it, or of `top`, is enough.
+    pub(crate) fn advice(&self, hub: &str, id: &InstanceId) -> Option<Phrase> {
+        if let Some(parent) = &self.parent {
+            return Some(leave_to(hub, parent));
+        }
+        let last = self.decisions.last()?;
+        let upgrade = self
+            .needs_upgrade
+            .then_some("finish the cluster's upgrade and ");
+        let mut text = phrase!("{upgrade}choose where to rewind from", upgrade);
+        for (position, decision) in self.decisions.iter().enumerate() {
+            if self.more > 0 && position + 1 == self.decisions.len() {
+                text += phrase!(
+                    ". Do the same for {more} more, for which `longhaul instance why` shows the choices",
+                    more = sub_orchestrations(self.more)
+                );
+            }
+            text += match (position, decision.instance == *id) {
+                (0, true) => ". The code".into(),
+                (0, false) => phrase!(". The code of {id}", id = Phrase::name(&decision.instance)),
+                _ => phrase!(
+                    ". Then rewind {id}, whose code",
+                    id = Phrase::name(&decision.instance)
+                ),
+            };
+            text += phrase!(" {what}", what = decision.describe());
+            for choice in decision.choices() {
+                let command = words::command(hub, &decision.instance, choice.from.as_ref(), false);
+                text += phrase!(". {text} with {command}", text = choice.text, command);
+            }
+        }
+        let top = self.top.as_ref().unwrap_or(id);
+        if last.instance != *top {
+            text += phrase!(
+                ". Finally, run {command}",
+                command = words::command(hub, top, None, false)
+            );
+        }
+        Some(text)
+    }
+
+    /// Returns the choices that [`Self::advice`] offers.
+    pub(super) fn choices(&self) -> Vec<RewindChoice> {
+        let decisions = self
+            .decisions
+            .iter()
+            .filter(|_| self.parent.is_none() && !self.needs_upgrade);
+        let choices = decisions.flat_map(|decision| {
+            decision
+                .choices()
+                .into_iter()
+                .map(|Choice { from, text }| RewindChoice {
+                    instance_id: decision.instance.as_str().to_owned(),
+                    call: from.as_ref().and_then(|it| Some(it.call?.get())),
+                    failed_call: (from == Some(decision.failed.as_start())).then_some(true),
+                    from: from.map(|it| it.name),
+                    text: text.plain(),
+                    text_parts: text,
+                })
+        });
+        choices.collect()
+    }
+}
+
+fn sub_orchestrations(count: usize) -> Phrase {
+    phrase!(
+        "{count} sub-orchestration{s}",
+        count,
+        s = (count > 1).then_some("s")
+    )
+}
+
+/// Advises on a sub-orchestration whose parent has not failed with it.
+fn leave_to(hub: &str, parent: &Parent) -> Phrase {
+    let (id, hub_name) = (Phrase::name(&parent.instance), Phrase::name(hub));
+    match parent.call.state {
+        ParentCallState::Retrying => phrase!(
+            "let {id} retry the sub-orchestration, because a rewind would run it twice. To retry now, run `longhaul instance retry {id} \
+             --force --hub {hub}`",
+            id,
+            hub = hub_name
+        ),
+        ParentCallState::Handled if parent.status.is_terminal() => {
+            let command = words::command(
+                hub,
+                &parent.instance,
+                Some(&parent.call.step.as_start()),
+                parent.status != Status::Failed,
+            );
+            phrase!(
+                "check whether {id} needs repair, because it handled this failure and has finished. To run this call and all later steps \
+                 again, preview {command} with --dry-run first",
+                id,
+                command
+            )
+        }
+        _ => phrase!(
+            "check on {id} with `longhaul instance why {id} --hub {hub}`. It is still running and handles this failure itself, so a \
+             rewind could repeat work",
+            id,
+            hub = hub_name
+        ),
+    }
+}
+
+impl Decision {
+    pub(crate) fn of(instance: InstanceId, advice: Advice) -> Option<Self> {
+        let (failed, later, plain) = match advice {
+            Advice::Rewind | Advice::FixCode => return None,
+            Advice::FromCall {
+                failed,
+                later,
+                is_cause: true,
+            } => (failed, later, Plain::Useless),
+            Advice::FromCall {
+                failed,
+                later,
+                is_cause: false,
+            } => (failed, later, Plain::ForFixedCode),
+            Advice::RewindUnlessUndone { failed, later } => (failed, later, Plain::KeepsLastTurn),
+            Advice::RewindOrFromCall { failed, later } => (failed, later, Plain::KeepsLaterSteps),
+        };
+        Some(Self {
+            instance,
+            failed,
+            later,
+            plain,
+            first: None,
+        })
+    }
+
+    pub(super) fn find_first(&mut self, steps: &[Step]) {
+        let is_later = |step: &Step| {
+            self.later
+                .iter()
+                .any(|it| step.attempts.contains(&it.place))
+        };
+        let can_be_undone = steps
+            .iter()
+            .any(|it| it.outcome == StepOutcome::Succeeded && !is_later(it));
+        let first = steps
+            .first()
+            .filter(|_| can_be_undone && !self.later.is_empty());
+        // Without a number, the steps that ran in parallel with the first one run again, too.
+        self.first = first.map(|it| match it.kind {
+            WorkKind::EntityCall => it.as_start(),
+            _ => FromStep::first(&*it.name),
+        });
+    }
+
+    /// Returns false if a plain rewind is safe after all.
+    pub(super) fn is_needed(&self) -> bool {
+        self.plain != Plain::KeepsLastTurn || self.first.is_some()
+    }
+
+    pub(super) fn later_names(&self) -> Phrase {
+        words::names(self.later.iter().map(|it| &*it.name))
+    }
+
+    /// Says what the code did.
+    fn describe(&self) -> Phrase {
+        let (failed, later) = (words::step(&self.failed), self.later_names());
+        match self.plain {
+            Plain::KeepsLaterSteps | Plain::KeepsLastTurn => {
+                phrase!("ran {later} after {failed} failed", later, failed)
+            }
+            _ if self.later.is_empty() => phrase!("caught the failure of {failed}", failed),
+            _ => phrase!(
+                "caught the failure of {failed} and then ran {later}",
+                failed,
+                later
+            ),
+        }
+    }
+
+    fn choices(&self) -> Vec<Choice> {
+        let later = self.later_names();
+        let mut choices = Vec::new();
+        let mut offer = |from, text| choices.push(Choice { from, text });
+        if self.plain == Plain::KeepsLaterSteps {
+            offer(
+                None,
+                phrase!(
+                    "If {later} had nothing to do with the failure, rerun only what failed",
+                    later
+                ),
+            );
+        }
+        let text = match (&self.first, self.plain) {
+            (Some(_), _) => phrase!(
+                "If {later} did not undo any earlier step, continue from the failed call",
+                later
+            ),
+            (None, Plain::Useless) => "Continue from the failed call".into(),
+            (None, _) => {
+                "If the code was reacting to that failure, continue from the failed call".into()
+            }
+        };
+        offer(
+            (self.plain != Plain::KeepsLastTurn).then(|| self.failed.as_start()),
+            text,
+        );
+        if let Some(first) = &self.first {
+            let text = phrase!(
+                "If {later} undid earlier steps, go back to the first one that was undone, or repeat everything from {first}",
+                later,
+                first = Phrase::name(&first.name)
+            );
+            offer(Some(first.clone()), text);
+        }
+        if self.plain == Plain::ForFixedCode {
+            offer(
+                None,
+                "If the error was a bug in the orchestration code, keep all steps and continue"
+                    .into(),
+            );
+        }
+        choices
+    }
+}

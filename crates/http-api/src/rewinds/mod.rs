@@ -1,0 +1,210 @@
+//! Rewinds: their options, plans, warnings and advice. Dry runs, explanations, batch jobs and the dashboard all use these, and the
+//! engine derives a plan from the same code as the rewind itself.
+
+pub(crate) mod advice;
+pub(crate) mod batch;
+mod plan;
+mod refusals;
+#[cfg(test)]
+mod tests;
+mod warnings;
+mod words;
+
+use std::num::NonZeroU32;
+
+use longhaul_engine::InstanceKey;
+use longhaul_engine::rewind::{self, FromStep, RewindOptions, StepOutcome};
+use longhaul_http_types::{BatchRequest, ErrorCode, ReasonRequest, RewindPlan};
+use longhaul_proto::sidecar::RewindInstanceRequest;
+use longhaul_types::{ExecutionId, Feature, excerpt};
+use serde::{Deserialize, Serialize};
+
+use crate::refusal::Refusal;
+use crate::state::{Dashboard, to_hub};
+
+/// The options of a rewind as a request gives them. Batch jobs store them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Wanted {
+    pub(crate) from: Option<String>,
+    pub(crate) call: Option<u32>,
+    pub(crate) failed_call: bool,
+    pub(crate) drop_events: bool,
+    pub(crate) reopen: bool,
+}
+
+impl From<&ReasonRequest> for Wanted {
+    fn from(request: &ReasonRequest) -> Self {
+        Self {
+            from: request.from.clone(),
+            call: request.call,
+            failed_call: request.failed_call == Some(true),
+            drop_events: request.drop_events == Some(true),
+            reopen: request.reopen == Some(true),
+        }
+    }
+}
+
+impl From<&BatchRequest> for Wanted {
+    fn from(request: &BatchRequest) -> Self {
+        Self {
+            from: request.from.clone(),
+            call: request.call,
+            failed_call: request.failed_call == Some(true),
+            drop_events: request.drop_events == Some(true),
+            reopen: request.reopen == Some(true),
+        }
+    }
+}
+
+impl Wanted {
+    /// Returns the names of the fields that are set.
+    fn fields(&self) -> impl Iterator<Item = &'static str> {
+        let all = [
+            ("from", self.from.is_some()),
+            ("call", self.call.is_some()),
+            ("failedCall", self.failed_call),
+            ("dropEvents", self.drop_events),
+            ("reopen", self.reopen),
+        ];
+        all.into_iter()
+            .filter_map(|(field, is_set)| is_set.then_some(field))
+    }
+
+    /// Returns whether it needs [`Feature::RewindOptions`].
+    pub(crate) fn needs_feature(&self) -> bool {
+        self.fields().any(|it| it != "from")
+    }
+
+    /// Rejects all options, for a request with another action.
+    pub(crate) fn forbid(&self) -> Result<(), Refusal> {
+        self.fields().next().map_or(Ok(()), |field| {
+            Err(
+                Refusal::invalid(format!("{field} is only valid with the rewind action"))
+                    .about(field),
+            )
+        })
+    }
+
+    /// Rejects options that contradict each other, or that the cluster does not support yet.
+    pub(crate) fn check(&self, dashboard: &Dashboard) -> Result<(), Refusal> {
+        self.check_fields()?;
+        if self.needs_feature() {
+            dashboard.router().require(Feature::RewindOptions)?;
+        }
+        Ok(())
+    }
+
+    fn check_fields(&self) -> Result<(), Refusal> {
+        if let Some(field) = self
+            .fields()
+            .next()
+            .filter(|it| !["from", "reopen"].contains(it))
+        {
+            let refusal = Refusal::invalid(format!("{field} requires from")).about(field);
+            return Err(refusal.hint("set from to the name of the step"));
+        }
+        match (self.call, self.failed_call) {
+            (Some(0), _) => Err(Refusal::invalid("calls are numbered from 1").about("call")),
+            (Some(_), true) => {
+                Err(Refusal::invalid("call and failedCall cannot be combined").about("call"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the options for one instance.
+    async fn resolve(
+        &self,
+        dashboard: &Dashboard,
+        key: &InstanceKey,
+    ) -> Result<RewindOptions, Refusal> {
+        let mut options = RewindOptions {
+            from: self.from.clone().map(|name| FromStep {
+                name,
+                call: self.call.and_then(NonZeroU32::new),
+                drop_events: self.drop_events,
+            }),
+            reopen: self.reopen,
+            if_execution: None,
+        };
+        if let Some(from) = options.from.as_mut().filter(|_| self.failed_call)
+            && let Some((view, subject)) = dashboard.router().rewind_subject(key).await?
+        {
+            let mut steps = rewind::steps(&subject.events).into_iter();
+            let failed =
+                steps.rfind(|it| *it.name == from.name && it.outcome == StepOutcome::Failed);
+            let failed = failed.ok_or_else(|| {
+                let (id, name) = (&key.id, excerpt::of(&from.name));
+                Refusal::new(
+                    ErrorCode::FailedPrecondition,
+                    format!("instance '{id}' has no failed call named '{name}'"),
+                )
+            })?;
+            from.call = Some(failed.call);
+            options.if_execution = Some(view.execution);
+        }
+        Ok(options)
+    }
+}
+
+/// Rewinds an instance. If an `execution` is given, it must be the current one.
+pub(crate) async fn rewind(
+    dashboard: &Dashboard,
+    (hub, key): (&str, &InstanceKey),
+    wanted: &Wanted,
+    execution: Option<ExecutionId>,
+    reason: Option<String>,
+) -> Result<(), Refusal> {
+    let mut options = wanted.resolve(dashboard, key).await?;
+    options.if_execution = execution.or(options.if_execution);
+    let instance_id = key.id.as_str().to_owned();
+    let mut request = to_hub(
+        hub,
+        RewindInstanceRequest {
+            instance_id,
+            reason,
+        },
+    )?;
+    request.extensions_mut().insert(options.clone());
+    let Err(status) = dashboard.calls().rewind_instance(request).await else {
+        return Ok(());
+    };
+    // The service knows neither the command line nor the history, so a plan explains its refusals better.
+    if status.code() == tonic::Code::FailedPrecondition
+        && let Ok(Err(refusal)) = dashboard
+            .router()
+            .preview_rewind(key, &options, dashboard.timestamp())
+            .await
+    {
+        return Err(refusals::explain(dashboard, (hub, key), &options, refusal).await);
+    }
+    Err(status.into())
+}
+
+/// Returns the plan of a rewind. The caller must hold a permit for reading histories.
+pub(crate) async fn plan(
+    dashboard: &Dashboard,
+    (hub, key): (&str, &InstanceKey),
+    wanted: &Wanted,
+) -> Result<RewindPlan, Refusal> {
+    let options = wanted.resolve(dashboard, key).await?;
+    let router = dashboard.router();
+    let preview = match router
+        .preview_rewind(key, &options, dashboard.timestamp())
+        .await?
+    {
+        Ok(preview) => preview,
+        Err(refusal) => {
+            return Err(refusals::explain_for_plan(dashboard, (hub, key), &options, refusal).await);
+        }
+    };
+    let situation = advice::Situation::read(router, key).await?;
+    let facts = plan::Facts {
+        hub,
+        id: &key.id,
+        options: &options,
+        preview: &preview,
+        situation: &situation,
+    };
+    Ok(plan::render(&facts, dashboard.now()))
+}

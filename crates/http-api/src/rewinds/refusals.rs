@@ -1,0 +1,169 @@
+//! Explains why an instance cannot be rewound, and what to do instead.
+
+use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
+use longhaul_engine::{InstanceKey, Status};
+use longhaul_http_types::{ErrorCode, Phrase, phrase};
+use longhaul_routing::RewindRefusal;
+use longhaul_types::{Feature, InstanceId, NeedsUpgrade, excerpt};
+
+use super::words;
+use crate::allowed_actions;
+use crate::refusal::Refusal;
+use crate::render;
+use crate::state::Dashboard;
+
+/// Maximum number of step names in a hint.
+const NAMES_MAX: usize = 20;
+
+pub(super) async fn explain(
+    dashboard: &Dashboard,
+    (hub, key): (&str, &InstanceKey),
+    options: &RewindOptions,
+    refusal: RewindRefusal,
+) -> Refusal {
+    let mut steps = Vec::new();
+    // Without the steps, the hint is only less precise, so an error is ignored.
+    if let RewindRefusal::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
+        && let Ok(Some((_, subject))) = dashboard.router().rewind_subject(key).await
+    {
+        steps = rewind::steps(&subject.events);
+    }
+    describe((hub, &key.id), options, refusal, &steps)
+}
+
+/// Does the same as [`explain`], except that an unknown step is an invalid parameter of a plan.
+pub(super) async fn explain_for_plan(
+    dashboard: &Dashboard,
+    instance: (&str, &InstanceKey),
+    options: &RewindOptions,
+    refusal: RewindRefusal,
+) -> Refusal {
+    let is_unknown = matches!(refusal, RewindRefusal::Obstacle(Obstacle::NoSuchStep));
+    let refusal = explain(dashboard, instance, options, refusal).await;
+    match is_unknown {
+        true => refusal.with_code(ErrorCode::InvalidArgument).about("from"),
+        false => refusal,
+    }
+}
+
+pub(super) fn describe(
+    (hub, id): (&str, &InstanceId),
+    options: &RewindOptions,
+    refusal: RewindRefusal,
+    steps: &[Step],
+) -> Refusal {
+    let refuse = |why: &str| {
+        Refusal::new(
+            ErrorCode::FailedPrecondition,
+            format!("cannot rewind instance {:?}: {why}", id.as_str()),
+        )
+    };
+    let name = excerpt::of(options.from.as_ref().map_or("", |it| &it.name));
+    let run = |verb: &'static str| {
+        phrase!(
+            "`longhaul instance {verb} {id} --hub {hub}`",
+            verb,
+            id = Phrase::name(id),
+            hub = Phrase::name(hub)
+        )
+    };
+    let obstacle = match refusal {
+        RewindRefusal::Obstacle(obstacle) => obstacle,
+        RewindRefusal::NotFound => {
+            return Refusal::not_found(format!("instance {:?} does not exist", id.as_str()));
+        }
+        RewindRefusal::NeedsUpgrade(refusal) => return refusal.into(),
+        RewindRefusal::ChildNeedsUpgrade(_) => {
+            return NeedsUpgrade(Feature::RewindKeepsCompletedChildren).into();
+        }
+        RewindRefusal::ParentHasResult {
+            parent,
+            status,
+            step,
+        } => {
+            let first = (!status.is_terminal()).then_some("terminate the parent, then ");
+            let command = words::command(
+                hub,
+                &parent,
+                Some(&step.as_start()),
+                status != Status::Failed,
+            );
+            return refuse(&format!(
+                "its parent {:?} already has its result",
+                parent.as_str()
+            ))
+            .hint(phrase!(
+                "{first}rewind the parent from this call with {command}",
+                first,
+                command
+            ));
+        }
+    };
+    match obstacle {
+        Obstacle::NotFailed(status) => refuse(
+            &allowed_actions::of(render::status(status))
+                .rewind
+                .reason
+                .unwrap_or_default(),
+        ),
+        Obstacle::Open(_) => refuse("it has not finished").hint(phrase!(
+            "terminate it first with {command}",
+            command = run("terminate")
+        )),
+        Obstacle::NeedsStep if steps.is_empty() => {
+            refuse("it has finished without calling any step").hint(phrase!(
+                "run it again with {command}",
+                command = run("restart")
+            ))
+        }
+        Obstacle::NeedsStep => refuse("it has completed, so a step to start from is required")
+            .hint(phrase!(
+                "add --from with one of its steps: {steps}",
+                steps = list(steps)
+            )),
+        Obstacle::NeverRan => refuse("it was terminated before it started running").hint(phrase!(
+            "run it again with {command}",
+            command = run("restart")
+        )),
+        Obstacle::NoSuchStep => {
+            let message = format!(
+                "instance '{id}' has not called an activity or sub-orchestration named '{name}'"
+            );
+            let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+            match steps.is_empty() {
+                true => refusal,
+                false => refusal.hint(phrase!("its steps are {steps}", steps = list(steps))),
+            }
+        }
+        Obstacle::NoSuchCall { calls: 1 } => {
+            refuse(&format!("it has called '{name}' only once")).about("call")
+        }
+        Obstacle::NoSuchCall { calls } => {
+            refuse(&format!("it has called '{name}' only {calls} times")).about("call")
+        }
+        Obstacle::ExecutionChanged => refuse("it has been rewound or restarted in the meantime")
+            .hint("check its current state before you rewind it again"),
+    }
+}
+
+/// Lists the names that `--from` accepts.
+fn list(steps: &[Step]) -> Phrase {
+    let counts = words::count_calls(steps);
+    let names = counts.iter().map(|(name, calls)| {
+        Phrase::name(name) + (*calls > 1).then(|| phrase!(" ({calls} calls)", calls))
+    });
+    match counts.is_empty() {
+        // Only entity calls, which need a number.
+        true => words::some(
+            steps.iter().map(|it| {
+                phrase!(
+                    "{name} --call {call}",
+                    name = Phrase::name(&it.name),
+                    call = it.call.get()
+                )
+            }),
+            NAMES_MAX,
+        ),
+        false => words::some(names, NAMES_MAX),
+    }
+}

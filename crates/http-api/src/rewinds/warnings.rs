@@ -1,0 +1,197 @@
+//! Warns about the consequences of a rewind that a user may not expect.
+
+use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, WorkKind};
+use longhaul_http_types::{Phrase, RewindWarning, phrase};
+
+use super::advice::{Decision, Plain};
+use super::plan::Facts;
+use super::words;
+
+/// Returns the warnings, most important first.
+pub(super) fn of(facts: &Facts<'_>) -> Vec<RewindWarning> {
+    let all = [
+        ("parent", parent(facts)),
+        ("runs-nothing", runs_nothing(facts)),
+        ("compensated", compensated(facts)),
+        ("repeats", repeats(facts)),
+        ("restarts", restarts(facts)),
+        ("may-repeat", may_repeat(facts)),
+        ("last-turn", last_turn(facts)),
+        ("overdue-timers", overdue_timers(facts)),
+        ("dropped-events", dropped_events(facts)),
+        ("lost-events", lost_events(facts)),
+    ];
+    let found = all
+        .into_iter()
+        .filter_map(|(kind, text)| Some(warning(kind, text?)));
+    found.collect()
+}
+
+pub(super) fn warning(kind: &str, text: Phrase) -> RewindWarning {
+    RewindWarning {
+        kind: kind.to_owned(),
+        text: text.plain(),
+        text_parts: text,
+    }
+}
+
+fn parent(facts: &Facts<'_>) -> Option<Phrase> {
+    let parent = facts.situation.parent.as_ref()?;
+    let id = Phrase::name(&parent.instance);
+    Some(match parent.call.state {
+        ParentCallState::Retrying => phrase!(
+            "{id} is about to retry the failed sub-orchestration from its beginning, so the work of this rewind would be done twice.",
+            id
+        ),
+        _ => phrase!(
+            "{id} handles the failure itself. It will not use the result of this rewind, and may repeat the work.",
+            id
+        ),
+    })
+}
+
+fn runs_nothing(facts: &Facts<'_>) -> Option<Phrase> {
+    let is_idle = |it: &&Decision| match it.instance == *facts.id {
+        true => facts.preview.plan.runs_nothing,
+        false => facts
+            .preview
+            .descendants
+            .running_nothing
+            .contains(&it.instance),
+    };
+    let decision = facts.situation.decisions.iter().find(is_idle)?;
+    Some(phrase!(
+        "The code of {id} caught the failure of {step}, so this rewind does not run that step again. Unless the code has changed, the \
+         instance will fail again.",
+        id = Phrase::name(&decision.instance),
+        step = words::step(&decision.failed)
+    ))
+}
+
+/// Warns if the failed step runs again while earlier steps keep results that later ones may have undone.
+fn compensated(facts: &Facts<'_>) -> Option<Phrase> {
+    let decision = facts
+        .situation
+        .decisions
+        .iter()
+        .find(|it| it.instance == *facts.id)?;
+    let reruns_failed = facts.options.from.is_some()
+        || matches!(
+            decision.plain,
+            Plain::KeepsLaterSteps | Plain::KeepsLastTurn
+        );
+    (decision.first.is_some() && reruns_failed && facts.preview.plan.kept > 0).then(|| {
+        phrase!(
+            "{later} ran after {step} failed. If that undid a step whose result this rewind keeps, the instance will continue as if \
+             that step were still in effect.",
+            later = decision.later_names(),
+            step = words::step(&decision.failed)
+        )
+    })
+}
+
+fn repeats(facts: &Facts<'_>) -> Option<Phrase> {
+    let succeeded = facts
+        .repeats()
+        .map(|(_, it)| it)
+        .filter(|it| it.before == Before::Succeeded && it.condition != Condition::IfReachedLater);
+    succeeded.clone().next()?;
+    let is_certain = succeeded
+        .clone()
+        .all(|it| it.condition == Condition::Always);
+    let mut text = phrase!(
+        "Steps that have already succeeded will run again{condition}: {names}.",
+        condition = (!is_certain).then_some(" if the code reaches them"),
+        names = words::names(succeeded.map(|it| &*it.name))
+    );
+    let mut failed = facts
+        .preview
+        .plan
+        .repeats
+        .iter()
+        .filter(|it| it.before == Before::Failed);
+    if let Some(from) = facts.options.from.as_ref().filter(|it| it.call.is_none())
+        && let Some(call) = failed
+            .rfind(|it| *it.name == from.name)
+            .and_then(|it| it.call)
+        && call.get() > 1
+    {
+        text += phrase!(
+            " To keep the earlier calls of {name}, start from call {call}.",
+            name = Phrase::name(&from.name),
+            call = call.get()
+        );
+    }
+    Some(text)
+}
+
+fn restarts(facts: &Facts<'_>) -> Option<Phrase> {
+    let found = facts.preview.descendants.found.iter();
+    let restarted = found.filter(|it| matches!(it.fate, ChildFate::StartsAgain(_)));
+    restarted.clone().next()?;
+    Some(phrase!(
+        "Sub-orchestrations that start again from their beginning also repeat their successful steps: {names}.",
+        names = words::names(restarted.map(|it| &*it.child.name))
+    ))
+}
+
+fn may_repeat(facts: &Facts<'_>) -> Option<Phrase> {
+    let unknown = facts.repeats().map(|(_, it)| it).filter(|it| {
+        // An entity runs a call that the rewind still waits for only once.
+        it.before == Before::Unknown
+            && it.condition != Condition::IfReachedLater
+            && (it.kind == WorkKind::Activity || it.condition != Condition::IfUnsuccessful)
+    });
+    unknown.clone().next()?;
+    Some(phrase!(
+        "Steps without a recorded result may have run already, and will be started again: {names}.",
+        names = words::names(unknown.map(|it| &*it.name))
+    ))
+}
+
+fn last_turn(facts: &Facts<'_>) -> Option<Phrase> {
+    let kept = facts
+        .repeats()
+        .map(|(_, it)| it)
+        .filter(|it| it.condition == Condition::IfReachedLater);
+    kept.clone().next()?;
+    Some(phrase!(
+        "Steps that were started just as the instance failed stay in effect, and run again only if the code calls them after the \
+         failed step, as a finally block would: {names}.",
+        names = words::names(kept.map(|it| &*it.name))
+    ))
+}
+
+fn overdue_timers(facts: &Facts<'_>) -> Option<Phrase> {
+    let consequence = "will fire immediately, which can trigger a timeout.";
+    match facts.preview.plan.overdue_timers.len() + facts.preview.descendants.overdue_timers.len() {
+        0 => None,
+        1 => Some(phrase!("1 timer is overdue and {consequence}", consequence)),
+        count => Some(phrase!(
+            "{count} timers are overdue and {consequence}",
+            count,
+            consequence
+        )),
+    }
+}
+
+fn dropped_events(facts: &Facts<'_>) -> Option<Phrase> {
+    let plan = &facts.preview.plan;
+    let late = facts.preview.subject.late_events.kept;
+    let late = (plan.drops_late_events && late > 0)
+        .then(|| phrase!("{late} that arrived after the failure", late));
+    let named = (!plan.dropped_events.is_empty())
+        .then(|| words::names(plan.dropped_events.iter().map(|it| &**it)));
+    let events = Phrase::join(named.into_iter().chain(late), ", and ");
+    (!events.is_empty()).then(|| {
+        phrase!(
+            "External events will be removed, and have to be sent again: {events}.",
+            events
+        )
+    })
+}
+
+fn lost_events(facts: &Facts<'_>) -> Option<Phrase> {
+    let text = "External events that were unprocessed when the instance finished, or were sent since, are lost. Send them again if needed.";
+    facts.preview.plan.has_lost_events.then(|| text.into())
+}

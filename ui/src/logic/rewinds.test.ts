@@ -1,0 +1,23 @@
+import { expect, test } from "vitest";
+import type { RewindPlan, RunStep } from "../api/types";
+import { command } from "./cli";
+import { fieldsOf, flagsOf, startsOf } from "./rewinds";
+
+test("requests and commands have only the options that apply", () => {
+  expect(fieldsOf({ call: 2, dropEvents: true, reopen: false })).toEqual({});
+  const options = { from: "pay", call: 4, failedCall: true, reopen: true };
+  expect(fieldsOf(options)).toEqual({ from: "pay", failedCall: true, reopen: true });
+  expect(command("batch create", [], flagsOf(options))).toBe("longhaul batch create --reopen --from=pay --call=failed");
+});
+
+test("calls are numbered if their name repeats, and a cluster that is being upgraded offers only names", () => {
+  const steps = [{ name: "reserve", call: 1 }, { name: "" }, { name: "pay", call: 1 }, { name: "pay", call: 2 }];
+  const titles = (...known: Parameters<typeof startsOf>) => startsOf(...known).map(([, title]) => title);
+  expect(titles(steps as RunStep[], undefined, { from: "reserve" })).toEqual([
+    "Everything from reserve",
+    "From reserve",
+    "From pay, call 1",
+    "From pay, call 2",
+  ]);
+  expect(titles([], { steps: ["pay"] } as RewindPlan, undefined)).toEqual(["Everything from pay"]);
+});
