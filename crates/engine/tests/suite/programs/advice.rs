@@ -339,10 +339,14 @@ fn the_programs_lead_to_every_kind_of_advice() {
         let case = cases().new_tree(&mut runner).expect("cases can be drawn");
         kinds.extend(repair(&case.current()).map(|advice| match advice {
             Advice::Rewind => "rewind",
+            Advice::RewindUnlessUndone { .. } => "unless undone",
             Advice::FixCode => "fix",
             Advice::FromCall { .. } => "from a call",
             Advice::RewindOrFromCall { .. } => "either",
         }));
     }
-    assert_eq!(Vec::from_iter(kinds), ["either", "from a call", "rewind"]);
+    assert_eq!(
+        Vec::from_iter(kinds),
+        ["either", "from a call", "rewind", "unless undone"]
+    );
 }
