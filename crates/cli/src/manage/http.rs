@@ -295,6 +295,10 @@ impl Api {
         };
         let message = match error.hint {
             _ if error.message == "unknown route" => format!("{unsupported}; upgrade it"),
+            None if error.message.contains("unknown field") => format!(
+                "{}; the server at {url} may run an earlier release that lacks this option, so upgrade it",
+                error.message
+            ),
             Some(hint) => format!("{}; {hint}", error.message),
             None => error.message,
         };

@@ -10,6 +10,7 @@ use longhaul_http_types::{
 };
 
 use crate::document::{Document, Fit};
+use crate::exit_code::Failure;
 use crate::text::{one_line, or_dash};
 
 /// Options of a rewind.
@@ -81,9 +82,17 @@ impl RewindArgs {
             .collect()
     }
 
-    /// Returns whether a server of release 0.4 would ignore one of the parameters of its plan.
-    pub(super) fn is_newer_than(&self, plan: &RewindPlan) -> bool {
-        plan.execution_id.is_none() && (self.call.is_some() || self.drop_events || self.reopen)
+    /// Returns whether the response to a request for a plan shows that the server has ignored options, as release 0.4 does.
+    pub(super) fn were_ignored(&self, plan: &Result<RewindPlan, Failure>) -> bool {
+        match plan {
+            Ok(plan) => {
+                plan.execution_id.is_none()
+                    && (self.call.is_some() || self.drop_events || self.reopen)
+            }
+            Err(failure) => {
+                self.reopen && failure.message == "only a failed orchestration can be rewound"
+            }
+        }
     }
 }
 

@@ -137,13 +137,13 @@ pub(super) async fn read_plan(
             .iter()
             .map(|(name, value)| (*name, value.as_str())),
     );
-    let plan: RewindPlan = api.get(&path, &parameters).await?;
-    match options.is_newer_than(&plan) {
+    let plan = api.get(&path, &parameters).await;
+    match options.were_ignored(&plan) {
         true => Err(Failure::new(
             FailureKind::Refused,
             "this node does not support --call, --drop-events and --reopen; upgrade the cluster to release 0.5",
         )),
-        false => Ok(plan),
+        false => plan,
     }
 }
 
