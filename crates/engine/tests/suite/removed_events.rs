@@ -5,6 +5,7 @@ use std::time::Duration;
 use longhaul_engine::blobs::{self, BlobChange};
 use longhaul_engine::command::{PurgeTarget, ReusePolicy, Undo};
 use longhaul_engine::removed::Rewinds;
+use longhaul_engine::rewind::FromStep;
 use longhaul_engine::turn::Action;
 use longhaul_engine::{Command, FeatureLevel, Reply, Status, Tables};
 use longhaul_types::limits;
@@ -49,13 +50,8 @@ fn rewind(cluster: &mut Cluster) {
 }
 
 fn rewind_from_release(cluster: &mut Cluster) {
-    let command = Command::RewindFrom {
-        key: Cluster::key("a"),
-        execution: cluster.fresh(),
-        reason: None,
-        step: "Release".into(),
-    };
-    assert_eq!(cluster.apply(0, command).reply, Reply::Done);
+    let reply = cluster.rewind_with("a", FromStep::first("Release").into());
+    assert_eq!(reply, Reply::Done);
 }
 
 fn rewinds(cluster: &Cluster) -> Rewinds {

@@ -4,3 +4,4 @@ mod calls;
 mod leaders;
 mod older_nodes;
 mod removed_events;
+mod rewinds;

@@ -185,6 +185,7 @@ fn in_concurrent_branches_failures_like_the_one_that_the_end_names_are_removed()
 
 #[test]
 fn the_end_names_the_task_of_the_orchestration_and_not_of_its_child() {
+    let named_task = |end: &[u8]| blame::of_concurrent(end).map(|it| it.task_id);
     let of_a_child = b"Task 'Pay' (#2) failed with an unhandled exception: Task 'Charge' (#0) failed with an ...";
     assert_eq!(named_task(of_a_child), Some(2));
     assert_eq!(

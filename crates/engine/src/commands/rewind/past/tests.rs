@@ -3,13 +3,13 @@
 use longhaul_types::{ExecutionId, InstanceId};
 
 use super::super::failures::undone;
-use super::super::plan;
 use super::*;
 use crate::command::Undo;
 use crate::history::entity_event::{self, OperationText};
 use crate::history::event;
 use crate::instance::{Status, Tags};
 use crate::message::Creation;
+use crate::rewind::{FromStep, Leftovers, Subject, plan};
 
 const NOW: Timestamp = Timestamp::EPOCH;
 
@@ -63,7 +63,7 @@ fn called(id: i32, request_id: &str) -> Bytes {
 fn past(events: &[Bytes]) -> Past {
     Past::of(
         events,
-        undone(events, Undo::EveryFailure, crate::FeatureLevel::V0_3).places,
+        undone(events, Undo::EveryFailure, crate::FeatureLevel::V0_3, None).places,
     )
 }
 
@@ -311,14 +311,23 @@ fn a_plan_names_what_runs_again() {
         failed(2),
         event::execution_completed(9, NOW, Status::Failed, None, None),
     ];
-    let planned = |from, late: &[i32]| {
-        let plan = plan(&events, from, late, crate::FeatureLevel::CURRENT)?;
-        assert_eq!(
-            plan.steps,
-            ["Reserve", "Pay", "Mail", "Child"].map(Arc::<str>::from)
-        );
+    let planned = |from: Option<&str>, late: &[i32]| {
+        let subject = Subject {
+            status: Status::Failed,
+            events: events.to_vec(),
+            leftovers: Leftovers {
+                late_activities: late.to_vec(),
+                ..Leftovers::default()
+            },
+            late_events: Default::default(),
+        };
+        let options = from
+            .map(|it| FromStep::first(it).into())
+            .unwrap_or_default();
+        let plan = plan(&subject, &options, crate::FeatureLevel::CURRENT, NOW).ok()?;
+        let activities: Vec<usize> = plan.repeats.iter().map(|it| it.place).collect();
         let children: Vec<i32> = plan.children.iter().map(|it| it.task_id).collect();
-        Some((plan.activities, children, plan.kept))
+        Some((activities, children, plan.kept))
     };
     assert_eq!(planned(None, &[]), Some((vec![4, 5], vec![4], 1)));
     assert_eq!(planned(None, &[3]), Some((vec![4], vec![4], 2)));
