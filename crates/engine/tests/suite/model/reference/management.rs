@@ -179,6 +179,7 @@ impl Model {
                 what: What::OrchestratorStarted,
             };
             instance.history.extend([turn, started]);
+            instance.clock = Some(now);
         }
         let completed = What::ExecutionCompleted {
             status: Status::Terminated,
