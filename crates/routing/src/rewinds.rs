@@ -168,7 +168,7 @@ impl Router {
         reason: Option<Bytes>,
         mut options: RewindOptions,
     ) -> Result<Result<Command, RewindRefusal>, ReadError> {
-        if let Err(refusal) = self.check_features(&options) {
+        if let Some(refusal) = self.refusal_of_cluster(&options) {
             return Ok(Err(refusal));
         }
         if options.reopen {
@@ -212,7 +212,7 @@ impl Router {
         options: &RewindOptions,
         now: Timestamp,
     ) -> Result<Result<RewindPreview, RewindRefusal>, ReadError> {
-        if let Err(refusal) = self.check_features(options) {
+        if let Some(refusal) = self.refusal_of_cluster(options) {
             return Ok(Err(refusal));
         }
         let Some((view, subject)) = self.rewind_subject(key).await? else {
@@ -358,9 +358,9 @@ impl Router {
         Ok(Some((view, subject)))
     }
 
-    fn check_features(&self, options: &RewindOptions) -> Result<(), RewindRefusal> {
-        let known = options.feature().map_or(Ok(()), |it| self.require(it));
-        known.map_err(RewindRefusal::NeedsUpgrade)
+    fn refusal_of_cluster(&self, options: &RewindOptions) -> Option<RewindRefusal> {
+        let missing = self.require(options.feature()?).err();
+        missing.map(RewindRefusal::NeedsUpgrade)
     }
 
     /// Returns what a rewind does by the rules that the cluster follows now.

@@ -74,7 +74,8 @@ pub(crate) fn decide(program: &Rc<Step>, path: &str, manner: Manner, turn: &Turn
     let past = turn.past.inline().iter().cloned().flat_map(decode_framed);
     let past: Vec<HistoryEvent> = past.collect();
     let take = |event: HistoryEvent| {
-        if end.borrow().is_none() {
+        // After its end, the code gets no more results, but its decisions are still matched with the history.
+        if end.borrow().is_none() || event.event_id >= 0 {
             replay.take(event, &past);
         }
     };
