@@ -36,6 +36,7 @@ fn advice(words: &str, message: &str, stack: &str) -> String {
     match advice {
         Advice::Rewind => "rewind".to_owned(),
         Advice::FixCode => "fix".to_owned(),
+        Advice::RewindUnlessUndone { failed, later } => describe("unless", failed, later),
         Advice::RewindOrFromCall { failed, later } => describe("either", failed, later),
         Advice::FromCall {
             failed,
@@ -131,4 +132,11 @@ fn a_parent_shows_what_it_has_made_of_its_child() {
     }
     let unrelated = subject(Status::Running, "| start run:1");
     assert_eq!(parent_call(&unrelated, &child, LEVEL), None);
+}
+
+#[test]
+fn a_signal_of_the_turn_that_failed_may_have_undone_a_step() {
+    let signaled = "| start run:1 | failed:1 signal:2";
+    let found = advice(signaled, "Activity task #1 failed: 503", THROWN);
+    assert_eq!(found, r#"unless Work 1 ["get"]"#);
 }
