@@ -18,6 +18,7 @@ pub use crate::commands::rewind::plan::{
     Before, Condition, OverdueTimer, Repeat, RewindPlan, plan,
 };
 pub use crate::commands::rewind::steps::{Step, StepOutcome, steps};
+pub use crate::commands::rewind::undoable::Undoable;
 use crate::instance::{LateEvents, Status};
 
 /// The options of a rewind. By default, only a failed instance is rewound, and only the steps that failed it run again.

@@ -56,7 +56,7 @@ pub struct RewindPlan {
     /// `advice`, split into parts.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub advice_parts: Phrase,
-    /// The rewinds that `advice` offers. Choices for the same instance are alternatives. Rewind different instances in the order listed.
+    /// The rewinds that `advice` offers. Choices for the same instance are alternatives. If there are several instances, follow `advice`.
     #[serde(default)]
     pub choices: Vec<RewindChoice>,
 }
@@ -193,7 +193,7 @@ pub enum RewindCondition {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RewindWarning {
-    /// Kind of warning: `runs-nothing`, `compensated`, `parent`, `repeats`, `restarts`, `may-repeat`, `last-turn`, `overdue-timers`,
+    /// Kind of warning: `runs-nothing`, `compensated`, `parent`, `blocked`, `repeats`, `restarts`, `may-repeat`, `last-turn`, `overdue-timers`,
     /// `lost-events` or `dropped-events`. Later releases may add others.
     pub kind: String,
     /// The warning as text.

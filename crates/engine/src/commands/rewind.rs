@@ -37,6 +37,7 @@ mod past;
 pub(crate) mod plan;
 pub(crate) mod renumber;
 pub(crate) mod steps;
+pub(crate) mod undoable;
 mod waiting;
 pub(crate) mod withdrawn;
 

@@ -1,8 +1,9 @@
 //! Advises how to repair a failed instance. The server cannot know what a step did, so it offers choices if the code may have
 //! compensated for the failure.
 
+use bytes::Bytes;
 use longhaul_engine::rewind::{
-    self, Advice, FromStep, ParentCallState, Repeat, Step, StepOutcome, WorkKind,
+    Advice, FromStep, ParentCallState, Repeat, Step, Undoable, WorkKind,
 };
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{Phrase, RewindChoice, phrase};
@@ -41,8 +42,8 @@ pub(crate) struct Decision {
     /// The steps that started after the failure.
     pub(crate) later: Vec<Repeat>,
     pub(crate) plain: Plain,
-    /// The first step, if any step has succeeded that the later ones could have undone.
-    pub(crate) first: Option<FromStep>,
+    /// The actions that the later ones could have undone.
+    pub(crate) undoable: Undoable,
 }
 
 /// The effect of a plain rewind on an instance whose code went on after a failure.
@@ -94,7 +95,7 @@ impl Situation {
             Vec::from_iter(advised.filter_map(|it| Decision::of(it.instance, it.advice)));
         for decision in &mut decisions {
             if let Some((_, subject)) = router.rewind_subject(&in_hub(&decision.instance)).await? {
-                decision.find_first(&rewind::steps(&subject.events));
+                decision.find_undoable(&subject.events);
             }
         }
         decisions.retain(Decision::is_needed);
@@ -129,28 +130,47 @@ impl Situation {
             .needs_upgrade
             .then_some("finish the cluster's upgrade and ");
         let mut text = phrase!("{upgrade}choose where to rewind from", upgrade);
+        let top = self.top.as_ref().unwrap_or(id);
+        let whose = |decision: &Decision| {
+            (decision.instance != *id)
+                .then(|| phrase!(" of {id}", id = Phrase::name(&decision.instance)))
+        };
+        for decision in self.overriding() {
+            text += phrase!(
+                ". The code{whose} {what}",
+                whose = whose(decision),
+                what = decision.describe()
+            );
+            text += decision.offer_redo(hub, top);
+            text += phrase!(
+                ". That starts its sub-orchestrations over, so skip the rewinds below for them and for {id}",
+                id = Phrase::name(&decision.instance)
+            );
+        }
         for (position, decision) in self.decisions.iter().enumerate() {
             if self.more > 0 && position + 1 == self.decisions.len() {
                 text += phrase!(
-                    ". Do the same for {more} more, for which `longhaul instance why` shows the choices",
+                    ". Do the same for {more}, for which `longhaul instance why` shows the choices",
                     more = sub_orchestrations(self.more)
                 );
             }
-            text += match (position, decision.instance == *id) {
-                (0, true) => ". The code".into(),
-                (0, false) => phrase!(". The code of {id}", id = Phrase::name(&decision.instance)),
-                _ => phrase!(
-                    ". Then rewind {id}, whose code",
-                    id = Phrase::name(&decision.instance)
+            let (name, what) = (Phrase::name(&decision.instance), decision.describe());
+            let is_overriding = self.overriding().any(|it| it.instance == decision.instance);
+            text += match (position, self.overriding().next()) {
+                (0, None) => phrase!(". The code{whose} {what}", whose = whose(decision), what),
+                (0, Some(_)) => phrase!(
+                    ". Otherwise, first rewind {name}, whose code {what}",
+                    name,
+                    what
                 ),
+                _ if is_overriding => phrase!(". Then rewind {name}", name),
+                _ => phrase!(". Then rewind {name}, whose code {what}", name, what),
             };
-            text += phrase!(" {what}", what = decision.describe());
             for choice in decision.choices() {
-                let command = words::command(hub, &decision.instance, choice.from.as_ref(), false);
-                text += phrase!(". {text} with {command}", text = choice.text, command);
+                text += decision.offer(hub, &choice);
             }
+            text += (!is_overriding).then(|| decision.offer_redo(hub, top));
         }
-        let top = self.top.as_ref().unwrap_or(id);
         if last.instance != *top {
             text += phrase!(
                 ". Finally, run {command}",
@@ -160,32 +180,47 @@ impl Situation {
         Some(text)
     }
 
-    /// Returns the choices that [`Self::advice`] offers.
-    pub(super) fn choices(&self) -> Vec<RewindChoice> {
-        let decisions = self
-            .decisions
+    /// Returns the decisions that have to be made before any rewind, topmost first. If such an instance repeats its earlier steps, it
+    /// starts its sub-orchestrations over, so rewinding those first would do their work twice.
+    fn overriding(&self) -> impl Iterator<Item = &Decision> {
+        self.decisions
             .iter()
-            .filter(|_| self.parent.is_none() && !self.needs_upgrade);
-        let choices = decisions.flat_map(|decision| {
-            decision
+            .skip(1)
+            .rev()
+            .filter(|it| it.may_have_given_up_on_child())
+    }
+
+    /// Returns the choices that [`Self::advice`] offers, in its order.
+    pub(super) fn choices(&self) -> Vec<RewindChoice> {
+        if self.parent.is_some() || self.needs_upgrade {
+            return Vec::new();
+        }
+        let mut all = Vec::from_iter(self.overriding().filter_map(|it| Some((it, it.redo()?))));
+        for decision in &self.decisions {
+            let is_overriding = self.overriding().any(|it| it.instance == decision.instance);
+            let choices = decision
                 .choices()
                 .into_iter()
-                .map(|Choice { from, text }| RewindChoice {
-                    instance_id: decision.instance.as_str().to_owned(),
-                    call: from.as_ref().and_then(|it| Some(it.call?.get())),
-                    failed_call: (from == Some(decision.failed.as_start())).then_some(true),
-                    from: from.map(|it| it.name),
-                    text: text.plain(),
-                    text_parts: text,
-                })
-        });
+                .chain(decision.redo().filter(|_| !is_overriding));
+            all.extend(choices.map(|it| (decision, it)));
+        }
+        let choices = all
+            .into_iter()
+            .map(|(decision, Choice { from, text })| RewindChoice {
+                instance_id: decision.instance.as_str().to_owned(),
+                call: from.as_ref().and_then(|it| Some(it.call?.get())),
+                failed_call: (from == Some(decision.failed.as_start())).then_some(true),
+                from: from.map(|it| it.name),
+                text: text.plain(),
+                text_parts: text,
+            });
         choices.collect()
     }
 }
 
 fn sub_orchestrations(count: usize) -> Phrase {
     phrase!(
-        "{count} sub-orchestration{s}",
+        "{count} more sub-orchestration{s}",
         count,
         s = (count > 1).then_some("s")
     )
@@ -246,32 +281,24 @@ impl Decision {
             failed,
             later,
             plain,
-            first: None,
+            undoable: Undoable::default(),
         })
     }
 
-    pub(super) fn find_first(&mut self, steps: &[Step]) {
-        let is_later = |step: &Step| {
-            self.later
-                .iter()
-                .any(|it| step.attempts.contains(&it.place))
-        };
-        let can_be_undone = steps
-            .iter()
-            .any(|it| it.outcome == StepOutcome::Succeeded && !is_later(it));
-        let first = steps
-            .first()
-            .filter(|_| can_be_undone && !self.later.is_empty());
-        // Without a number, the steps that ran in parallel with the first one run again, too.
-        self.first = first.map(|it| match it.kind {
-            WorkKind::EntityCall => it.as_start(),
-            _ => FromStep::first(&*it.name),
-        });
+    pub(super) fn find_undoable(&mut self, events: &[Bytes]) {
+        if let Some(first) = self.later.first() {
+            self.undoable = Undoable::before(events, first.place);
+        }
+    }
+
+    /// Returns whether it handled the failure of a sub-orchestration in a way that may have undone earlier steps.
+    pub(super) fn may_have_given_up_on_child(&self) -> bool {
+        self.failed.kind == WorkKind::Child && !self.undoable.is_empty()
     }
 
     /// Returns false if a plain rewind is safe after all.
     pub(super) fn is_needed(&self) -> bool {
-        self.plain != Plain::KeepsLastTurn || self.first.is_some()
+        self.plain != Plain::KeepsLastTurn || !self.undoable.is_empty()
     }
 
     pub(super) fn later_names(&self) -> Phrase {
@@ -294,6 +321,7 @@ impl Decision {
         }
     }
 
+    /// Returns the choices that keep the earlier steps.
     fn choices(&self) -> Vec<Choice> {
         let later = self.later_names();
         let mut choices = Vec::new();
@@ -307,13 +335,13 @@ impl Decision {
                 ),
             );
         }
-        let text = match (&self.first, self.plain) {
-            (Some(_), _) => phrase!(
+        let text = match (self.undoable.is_empty(), self.plain) {
+            (false, _) => phrase!(
                 "If {later} did not undo any earlier step, continue from the failed call",
                 later
             ),
-            (None, Plain::Useless) => "Continue from the failed call".into(),
-            (None, _) => {
+            (true, Plain::Useless) => "Continue from the failed call".into(),
+            (true, _) => {
                 "If the code was reacting to that failure, continue from the failed call".into()
             }
         };
@@ -321,14 +349,6 @@ impl Decision {
             (self.plain != Plain::KeepsLastTurn).then(|| self.failed.as_start()),
             text,
         );
-        if let Some(first) = &self.first {
-            let text = phrase!(
-                "If {later} undid earlier steps, go back to the first one that was undone, or repeat everything from {first}",
-                later,
-                first = Phrase::name(&first.name)
-            );
-            offer(Some(first.clone()), text);
-        }
         if self.plain == Plain::ForFixedCode {
             offer(
                 None,
@@ -337,5 +357,41 @@ impl Decision {
             );
         }
         choices
+    }
+
+    /// Returns the choice that repeats the earlier steps.
+    fn redo(&self) -> Option<Choice> {
+        let first = self.undoable.first.clone()?;
+        let text = phrase!(
+            "If {later} undid earlier steps, go back to the first one that was undone, or repeat everything from {first}",
+            later = self.later_names(),
+            first = Phrase::name(&first.name)
+        );
+        Some(Choice {
+            from: Some(first),
+            text,
+        })
+    }
+
+    fn offer(&self, hub: &str, choice: &Choice) -> Phrase {
+        let command = words::command(hub, &self.instance, choice.from.as_ref(), false);
+        phrase!(". {text} with {command}", text = choice.text, command)
+    }
+
+    /// Spells out the ways to repeat the earlier steps. Only the `top` instance can be restarted without losing its parent.
+    fn offer_redo(&self, hub: &str, top: &InstanceId) -> Phrase {
+        let restart = self.undoable.needs_restart.then(|| {
+            phrase!(
+                ". If {later} undid one of the first signals or entity calls, no rewind can repeat that, so start over with \
+                 `longhaul instance restart {top} --hub {hub}`",
+                later = self.later_names(),
+                top = Phrase::name(top),
+                hub = Phrase::name(hub)
+            )
+        });
+        self.redo()
+            .map(|it| self.offer(hub, &it))
+            .unwrap_or_default()
+            + restart
     }
 }

@@ -182,7 +182,7 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
             Some("the upgrade of the cluster is not finished, so this rewind is rejected")
         }
         ChildFate::Blocked => {
-            Some("another instance has its ID, so the call fails unless that one ends first")
+            Some("an unfinished instance has its ID, so the call fails unless that one ends first")
         }
         ChildFate::Rewound
         | ChildFate::Reopened

@@ -1,10 +1,11 @@
 //! Tests of the advice, the refusals and the combined plans. The SDK scenarios follow the advice on real instances.
 
+use bytes::Bytes;
 use longhaul_engine::Status;
 use longhaul_engine::history::event;
 use longhaul_engine::rewind::{
     self, Advice, Before, Condition, Obstacle, ParentCall, ParentCallState, Repeat, RewindOptions,
-    Step, StepOutcome,
+    Step, StepOutcome, WorkKind,
 };
 use longhaul_http_types::{ErrorCode, PartKind, RewindPlan};
 use longhaul_routing::{Parent, RewindRefusal};
@@ -20,8 +21,8 @@ fn id(text: &str) -> InstanceId {
     InstanceId::trusted(text)
 }
 
-/// Returns activities with these names. A name that ends with `!` has failed.
-fn steps(names: &str) -> Vec<Step> {
+/// Returns a history of activities with these names. A name that ends with `!` has failed.
+fn history(names: &str) -> Vec<Bytes> {
     let (at, failure) = (Timestamp::EPOCH, event::failure_details("Error", "down"));
     let events = (1..).zip(names.split(' ')).flat_map(|(id, word)| {
         let name = word.trim_end_matches('!');
@@ -35,7 +36,11 @@ fn steps(names: &str) -> Vec<Step> {
             result,
         ]
     });
-    rewind::steps(&Vec::from_iter(events))
+    events.collect()
+}
+
+fn steps(names: &str) -> Vec<Step> {
+    rewind::steps(&history(names))
 }
 
 /// Returns the decision for an instance that has caught its failure, run the steps after it, and rethrown it.
@@ -63,7 +68,7 @@ fn rethrown(instance: &str, names: &str) -> Decision {
         is_cause: true,
     };
     let mut decision = Decision::of(id(instance), advice).expect("a decision");
-    decision.find_first(&steps);
+    decision.find_undoable(&history(names));
     decision
 }
 
@@ -136,6 +141,26 @@ fn a_sub_orchestration_that_needs_a_choice_is_rewound_before_its_parent() {
     assert_eq!(
         commands(&situation, "child"),
         ["rewind child --from Charge --call 1", "rewind parent"]
+    );
+}
+
+#[test]
+fn a_parent_that_may_have_compensated_is_decided_before_its_sub_orchestration_is_rewound() {
+    let mut parent = rethrown("parent", "Reserve Payment! Release");
+    parent.failed.kind = WorkKind::Child;
+    let situation = Situation {
+        decisions: vec![rethrown("child", "Charge! Alert"), parent],
+        ..Situation::default()
+    };
+    let expected = [
+        "rewind parent --from Reserve",
+        "rewind child --from Charge --call 1",
+        "rewind parent --from Payment --call 1",
+    ];
+    assert_eq!(commands(&situation, "parent"), expected);
+    assert_eq!(
+        Vec::from_iter(situation.choices().into_iter().map(|it| it.instance_id)),
+        ["parent", "child", "parent"]
     );
 }
 

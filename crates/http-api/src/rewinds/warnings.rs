@@ -12,7 +12,11 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<RewindWarning> {
     let all = [
         ("parent", parent(facts)),
         ("runs-nothing", runs_nothing(facts)),
-        ("compensated", compensated(facts)),
+        (
+            "compensated",
+            compensated_above(facts).or_else(|| compensated(facts)),
+        ),
+        ("blocked", blocked(facts)),
         ("repeats", repeats(facts)),
         ("restarts", restarts(facts)),
         ("may-repeat", may_repeat(facts)),
@@ -80,14 +84,49 @@ fn compensated(facts: &Facts<'_>) -> Option<Phrase> {
             decision.plain,
             Plain::KeepsLaterSteps | Plain::KeepsLastTurn
         );
-    (decision.first.is_some() && reruns_failed && facts.preview.plan.kept > 0).then(|| {
+    (reruns_failed && decision.undoable.are_kept_by(&facts.preview.plan)).then(|| {
         phrase!(
             "{later} ran after {step} failed. If that undid a step whose result this rewind keeps, the instance will continue as if \
-             that step were still in effect.",
+             that step were still in effect.{restart}",
             later = decision.later_names(),
-            step = words::step(&decision.failed)
+            step = words::step(&decision.failed),
+            restart = decision.undoable.needs_restart.then_some(" Only a restart repeats its first signals or entity calls.")
         )
     })
+}
+
+/// Warns if an ancestor may have undone the steps on which this sub-orchestration builds.
+fn compensated_above(facts: &Facts<'_>) -> Option<Phrase> {
+    facts.situation.top.as_ref()?;
+    let mut above = facts
+        .situation
+        .decisions
+        .iter()
+        .rev()
+        .take_while(|it| it.instance != *facts.id);
+    let decision = above.find(|it| it.may_have_given_up_on_child())?;
+    Some(phrase!(
+        "{id} ran {later} after {step} failed. If that undid earlier steps, rewind {id} from the first of those instead, which starts \
+         the sub-orchestration over.",
+        id = Phrase::name(&decision.instance),
+        later = decision.later_names(),
+        step = words::step(&decision.failed)
+    ))
+}
+
+fn blocked(facts: &Facts<'_>) -> Option<Phrase> {
+    let blocked = facts
+        .preview
+        .descendants
+        .found
+        .iter()
+        .filter(|it| it.fate == ChildFate::Blocked);
+    blocked.clone().next()?;
+    Some(phrase!(
+        "The rewind starts sub-orchestrations under IDs that are still in use. Those calls will fail unless you terminate the running \
+         instances first: {ids}.",
+        ids = words::names(blocked.map(|it| it.child.instance.as_str()))
+    ))
 }
 
 fn repeats(facts: &Facts<'_>) -> Option<Phrase> {

@@ -279,8 +279,31 @@ impl Outlived {
     }
 }
 
-/// Returns the overdue timers that are armed again, and those that the replay creates again while its clock shows the old time.
+/// Returns the overdue timers that are armed again, and those that the replay creates again while its clock shows the old time. A
+/// timer that has fired since a removed result counts too, because it now wins the race that it lost.
 fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> Vec<OverdueTimer> {
+    let is_result = |place: &&usize| {
+        matches!(
+            read(&events[**place]),
+            Stored::TaskCompleted(_)
+                | Stored::TaskFailed(_)
+                | Stored::ChildCompleted(_)
+                | Stored::ChildFailed(_)
+                | Stored::OperationCompleted(_)
+                | Stored::OperationFailed(_)
+                | Stored::Raised(_)
+        )
+    };
+    let since = cut
+        .places
+        .iter()
+        .find(is_result)
+        .map_or(events.len(), |it| *it);
+    let fired = (since..events.len()).filter(|it| !cut.places.contains(it));
+    let fired = BTreeSet::from_iter(fired.filter_map(|it| match read(&events[it]) {
+        Stored::TimerFired(id) => Some(id),
+        _ => None,
+    }));
     let mut is_beside_start = false;
     let timers = events.iter().enumerate().filter_map(|(place, event)| {
         let stored = read(event);
@@ -291,7 +314,7 @@ fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> V
         };
         let returns = match cut.places.contains(&place) {
             true => is_beside_start || cut.failures.last_turn.binary_search(&place).is_ok(),
-            false => past.timers.get(&id) == Some(&due),
+            false => past.timers.get(&id) == Some(&due) || (place < since && fired.contains(&id)),
         };
         (returns && due <= now).then_some(OverdueTimer { place, due })
     });

@@ -1,0 +1,130 @@
+//! Finds the actions that error handling may have undone, and the rewind that repeats them.
+
+use bytes::Bytes;
+
+use super::actions::{Entry, WorkKind, entries};
+use super::plan::{Before, RewindPlan};
+use crate::rewind::FromStep;
+
+/// The actions that had taken effect when the error handling began.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Undoable {
+    /// The earliest step from which a rewind repeats some of them.
+    pub first: Option<FromStep>,
+    /// Whether some of them precede that step, so that only a restart repeats all. No rewind starts at a signal or sent event, or at
+    /// several parallel entity calls.
+    pub needs_restart: bool,
+    count: usize,
+    /// Place of the first action of the error handling.
+    end: usize,
+}
+
+impl Undoable {
+    /// Finds those that precede the place `end`.
+    #[must_use]
+    pub fn before(events: &[Bytes], end: usize) -> Self {
+        let mut entries = entries(events);
+        entries.retain(|it| it.place < end);
+        let has_effect = |it: &&Entry| match it.action.kind {
+            WorkKind::Signal | WorkKind::SentEvent => true,
+            WorkKind::Activity | WorkKind::Child | WorkKind::EntityCall => {
+                it.end.is_none_or(|end| !end.has_failed)
+            }
+        };
+        let done = Vec::from_iter(entries.iter().filter(has_effect).map(|it| it.place));
+        let start = match &entries[..] {
+            [call, next, ..]
+                if call.action.kind == WorkKind::EntityCall
+                    && call.end.is_some_and(|it| it.place < next.place) =>
+            {
+                Some(call)
+            }
+            all => all
+                .iter()
+                .find(|it| matches!(it.action.kind, WorkKind::Activity | WorkKind::Child)),
+        };
+        let start = start.filter(|it| done.last().is_some_and(|last| it.place <= *last));
+        Self {
+            first: start.map(|it| FromStep {
+                // Without a number, the steps that ran in parallel with it run again, too.
+                call: (it.action.kind == WorkKind::EntityCall).then_some(std::num::NonZeroU32::MIN),
+                ..FromStep::first(&*it.action.name)
+            }),
+            needs_restart: done
+                .first()
+                .is_some_and(|first| start.is_none_or(|it| *first < it.place)),
+            count: done.len(),
+            end,
+        }
+    }
+
+    /// Returns whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Returns whether a rewind continues as if some of them were still in effect.
+    #[must_use]
+    pub fn are_kept_by(&self, plan: &RewindPlan) -> bool {
+        let repeats = plan
+            .repeats
+            .iter()
+            .filter(|it| it.place < self.end && it.before != Before::Failed);
+        let children = plan
+            .children
+            .iter()
+            .filter(|it| it.place < self.end && it.failure.is_none());
+        repeats.count() + children.count() < self.count
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::failures::tests::history;
+    use super::*;
+
+    #[test]
+    fn a_restart_is_needed_for_actions_at_which_no_rewind_can_start() {
+        for (words, first, needs_restart) in [
+            (
+                "| start other:1 | done:1 run:2 | failed:2",
+                Some("Other"),
+                false,
+            ),
+            (
+                "| start run:1 other:2 | done:2 | failed:1",
+                Some("Work"),
+                false,
+            ),
+            (
+                "| start signal:1 other:2 | done:2 run:3 | failed:3",
+                Some("Other"),
+                true,
+            ),
+            ("| start signal:1 run:2 | failed:2", None, true),
+            (
+                "| start call:1 call:2 | called:1 called:2 run:3 | failed:3",
+                None,
+                true,
+            ),
+            (
+                "| start call:1 | called:1 run:2 | failed:2",
+                Some("get"),
+                false,
+            ),
+            ("| start run:1 | failed:1", None, false),
+        ] {
+            let events = history(words);
+            let undoable = Undoable::before(&events, events.len());
+            assert_eq!(
+                (
+                    undoable.first.as_ref().map(|it| &*it.name),
+                    undoable.needs_restart
+                ),
+                (first, needs_restart),
+                "{words}"
+            );
+        }
+    }
+}
