@@ -69,7 +69,7 @@ pub(crate) fn of(status: Status) -> Actions {
         rewind: match status {
             Status::Failed => ActionPermit::yes(),
             _ if status.is_terminal() => ActionPermit::no(
-                "only a failed orchestration can be rewound, unless you add --reopen, or \"reopen\": true",
+                "only a failed orchestration can be rewound, unless you add --reopen (\"reopen\": true in the API)",
             ),
             _ => ActionPermit::no("only a failed orchestration can be rewound"),
         },

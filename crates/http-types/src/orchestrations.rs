@@ -236,7 +236,7 @@ pub struct Actions {
     pub restart: ActionPermit,
     /// Rewind the failed instance to the state before its failure.
     pub rewind: ActionPermit,
-    /// Rewind the finished instance, whatever its status, with `reopen`. Absent before release 0.5.
+    /// Rewind the failed, completed or terminated instance with `reopen`. Absent before release 0.5.
     #[serde(default)]
     pub reopen: ActionPermit,
     /// Send an external event to the instance.

@@ -147,8 +147,8 @@ pub(super) fn batch_warnings(rewinds: &BatchRewinds) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
-/// Formats the plan of a rewind.
-pub(super) fn planned(plan: &RewindPlan) -> Document {
+/// Formats the plan of a rewind with these options.
+pub(super) fn planned(plan: &RewindPlan, options: &RewindArgs) -> Document {
     let mut document = repeated(plan);
     if let Some(more) = plan
         .more
@@ -205,7 +205,12 @@ pub(super) fn planned(plan: &RewindPlan) -> Document {
     if let Some(warnings) = warnings(plan) {
         document.push(format!("\n{warnings}\n"));
     }
-    if !plan.advice_parts.is_empty() {
+    let has_chosen = options.from.is_some()
+        && plan
+            .choices
+            .windows(2)
+            .all(|it| it[0].instance_id == it[1].instance_id);
+    if !plan.advice_parts.is_empty() && !has_chosen {
         document.push(format!("\nadvice: {}\n", line(&plan.advice_parts)));
     }
     document

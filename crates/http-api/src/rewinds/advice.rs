@@ -245,7 +245,7 @@ fn leave_to(hub: &str, parent: &Parent) -> Phrase {
             );
             phrase!(
                 "check whether {id} needs repair, because it handled this failure and has finished. To run this call and all later steps \
-                 again, preview {command} with --dry-run first",
+                 again, use {command}, and preview that with --dry-run first",
                 id,
                 command
             )

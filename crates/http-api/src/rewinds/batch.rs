@@ -68,7 +68,10 @@ impl Combined {
                     id,
                     warning(
                         "skipped",
-                        Phrase::from("It will be skipped: ") + Phrase::quote(refusal.message()),
+                        Phrase::from("It will be skipped: ")
+                            + Phrase::quote(
+                                refusal.message().rsplit("\": ").next().unwrap_or_default(),
+                            ),
                     ),
                 );
             }

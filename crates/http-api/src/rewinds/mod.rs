@@ -134,11 +134,11 @@ impl Wanted {
             let failed =
                 steps.rfind(|it| *it.name == from.name && it.outcome == StepOutcome::Failed);
             let failed = failed.ok_or_else(|| {
-                let (id, name) = (&key.id, excerpt::of(&from.name));
-                Refusal::new(
-                    ErrorCode::FailedPrecondition,
-                    format!("instance '{id}' has no failed call named '{name}'"),
-                )
+                let (id, name) = (key.id.as_str(), excerpt::of(&from.name));
+                let message =
+                    format!("cannot rewind instance {id:?}: it has no failed call named '{name}'");
+                Refusal::new(ErrorCode::FailedPrecondition, message)
+                    .hint("check the name, or select the call by its number")
             })?;
             from.call = Some(failed.call);
             options.if_execution = Some(view.execution);

@@ -81,7 +81,13 @@ pub(super) fn describe(
             status,
             step,
         } => {
-            let first = (!status.is_terminal()).then_some("terminate the parent, then ");
+            let first = (!status.is_terminal()).then(|| {
+                phrase!(
+                    "run `longhaul instance terminate {parent} --hub {hub}`, then ",
+                    parent = Phrase::name(&parent),
+                    hub = Phrase::name(hub)
+                )
+            });
             let command = words::command(
                 hub,
                 &parent,

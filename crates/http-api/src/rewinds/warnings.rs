@@ -135,14 +135,27 @@ fn repeats(facts: &Facts<'_>) -> Option<Phrase> {
         .map(|(_, it)| it)
         .filter(|it| it.before == Before::Succeeded && it.condition != Condition::IfReachedLater);
     succeeded.clone().next()?;
-    let is_certain = succeeded
-        .clone()
-        .all(|it| it.condition == Condition::Always);
-    let mut text = phrase!(
-        "Steps that have already succeeded will run again{condition}: {names}.",
-        condition = (!is_certain).then_some(" if the code reaches them"),
-        names = words::names(succeeded.map(|it| &*it.name))
-    );
+    let names = |is_certain: bool| {
+        let repeats = succeeded
+            .clone()
+            .filter(|it| (it.condition == Condition::Always) == is_certain);
+        Some(words::names(repeats.map(|it| &*it.name))).filter(|it| !it.is_empty())
+    };
+    let mut text = match (names(true), names(false)) {
+        (Some(certain), Some(others)) => phrase!(
+            "Steps that have already succeeded will run again: {certain}. If the code reaches them, so will {others}.",
+            certain,
+            others
+        ),
+        (Some(certain), None) => phrase!(
+            "Steps that have already succeeded will run again: {certain}.",
+            certain
+        ),
+        (None, others) => phrase!(
+            "Steps that have already succeeded will run again if the code reaches them: {others}.",
+            others
+        ),
+    };
     let mut failed = facts
         .preview
         .plan
@@ -218,7 +231,7 @@ fn dropped_events(facts: &Facts<'_>) -> Option<Phrase> {
     let plan = &facts.preview.plan;
     let late = facts.preview.subject.late_events.kept;
     let late = (plan.drops_late_events && late > 0)
-        .then(|| phrase!("{late} that arrived after the failure", late));
+        .then(|| phrase!("{late} late event{s}", late, s = (late > 1).then_some("s")));
     let named = (!plan.dropped_events.is_empty())
         .then(|| words::names(plan.dropped_events.iter().map(|it| &**it)));
     let events = Phrase::join(named.into_iter().chain(late), ", and ");

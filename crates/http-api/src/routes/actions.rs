@@ -198,7 +198,14 @@ pub(super) async fn rewind(
 ) -> Answer<InstanceRef> {
     let wanted = Wanted::from(&how);
     wanted.check(&dashboard)?;
-    let permit = |it: Actions| if wanted.reopen { it.reopen } else { it.rewind };
+    // With `reopen`, the rewind itself explains what is wrong with the status.
+    let permit = |it: Actions| {
+        if wanted.reopen {
+            ActionPermit::yes()
+        } else {
+            it.rewind
+        }
+    };
     let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", permit).await?;
     let execution = how.execution_id.map(ExecutionId::new);
     rewinds::rewind(

@@ -120,7 +120,7 @@ pub(super) async fn rewind_plan(
     let plan = read_plan(&named, options).await?;
     session.say(
         named.target.target.output,
-        shown(&plan, rewind::planned(&plan)),
+        shown(&plan, rewind::planned(&plan, options)),
     )?;
     Ok(Outcome::Done)
 }

@@ -140,3 +140,23 @@ fn a_signal_of_the_turn_that_failed_may_have_undone_a_step() {
     let found = advice(signaled, "Activity task #1 failed: 503", THROWN);
     assert_eq!(found, r#"unless Work 1 ["get"]"#);
 }
+
+#[test]
+fn a_timeout_that_fired_after_the_chosen_call_is_overdue() {
+    let overdue = |words| {
+        let options = RewindOptions {
+            reopen: true,
+            ..steps::steps(&history(words))[0].as_start().into()
+        };
+        let far = Timestamp::EPOCH + std::time::Duration::from_secs(1 << 33);
+        plan(&subject(Status::Completed, words), &options, LEVEL, far)
+            .expect("possible")
+            .overdue_timers
+            .len()
+    };
+    assert_eq!(
+        overdue("| start timer:1 run:2 | done:2 other:3 | fired:1 | done:3 end:4"),
+        1
+    );
+    assert_eq!(overdue("| start timer:1 run:2 | fired:1 | done:2 end:3"), 0);
+}

@@ -51,6 +51,7 @@ pub(in crate::commands::rewind) fn event(word: &str) -> Bytes {
                 _ => entity_event::operation_signaled(id, NOW, asked),
             }
         }
+        "called" => entity_event::operation_completed(NOW, &id.to_string(), None),
         "callfailed" => entity_event::operation_failed(NOW, &id.to_string(), &failure()),
         "end" => {
             let why = text.map(|task| {
