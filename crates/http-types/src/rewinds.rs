@@ -193,8 +193,8 @@ pub enum RewindCondition {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RewindWarning {
-    /// Kind of warning: `runs-nothing`, `compensated`, `parent`, `blocked`, `repeats`, `restarts`, `may-repeat`, `last-turn`, `overdue-timers`,
-    /// `lost-events` or `dropped-events`. Later releases may add others.
+    /// Kind of warning: `parent`, `runs-nothing`, `handled`, `compensated`, `blocked`, `repeats`, `restarts`, `reopens`, `may-repeat`,
+    /// `last-turn`, `overdue-timers`, `dropped-events` or `lost-events`. Later releases may add others.
     pub kind: String,
     /// The warning as text.
     pub text: String,
@@ -215,6 +215,8 @@ pub struct RewindChoice {
     pub call: Option<u32>,
     /// `true` if that call is the one that failed. For a batch job, send `failedCall` instead of `call`.
     pub failed_call: Option<bool>,
+    /// Value for the request's `reopen`.
+    pub reopen: Option<bool>,
     /// When to choose it, and what it does.
     pub text: String,
     /// `text`, split into parts.

@@ -108,6 +108,8 @@ pub struct AdvisedRewind {
     pub instance: InstanceId,
     /// The way to rewind it.
     pub advice: Advice,
+    /// Whether the tree has terminated instances, which would start over without [`RewindOptions::reopen`].
+    pub reopen: bool,
 }
 
 /// The parent of an instance.
@@ -246,7 +248,7 @@ impl Router {
     /// Returns the rewinds that repair a failed instance, in the order in which to make them. The last one is that of the instance.
     /// Those before it are for descendants that have handled a failure, which the rewind of their parent would not run again.
     ///
-    /// The result is empty unless the instance has failed.
+    /// The result is empty unless the instance has failed. It has at most 20 rewinds, so ask again after making those.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -254,7 +256,7 @@ impl Router {
         let level = self.partitions().allowed_level();
         let mut advised = Vec::new();
         let mut next = VecDeque::from([(key.clone(), true)]);
-        let mut room = CHILDREN_MAX;
+        let (mut room, mut reopen) = (CHILDREN_MAX, false);
         while advised.len() < ADVISED_MAX
             && let Some((key, is_root)) = next.pop_front()
         {
@@ -269,18 +271,25 @@ impl Router {
             children.retain(|it| it.condition == Condition::Always);
             children.truncate(room);
             room -= children.len();
-            let found = self.look_up(&key, children).await?.into_iter();
-            let failed = found.filter(|it| it.fate == ChildFate::Rewound);
+            let found = self.look_up(&key, children).await?;
+            reopen |= found
+                .iter()
+                .any(|it| it.fate == ChildFate::StartsAgain(Restart::Terminated));
+            let failed = found.into_iter().filter(|it| it.fate == ChildFate::Rewound);
             next.extend(failed.map(|it| (InstanceKey::new(key.hub, it.child.instance), false)));
             if is_root || !matches!(advice, Advice::Rewind | Advice::FixCode) {
-                advised.push(AdvisedRewind {
-                    instance: key.id,
-                    advice,
-                });
+                advised.push((key.id, advice));
             }
         }
-        advised.reverse();
-        Ok(advised)
+        let reopen = reopen && self.has(Feature::RewindOptions);
+        let advised = advised.into_iter().rev();
+        Ok(advised
+            .map(|(instance, advice)| AdvisedRewind {
+                instance,
+                advice,
+                reopen,
+            })
+            .collect())
     }
 
     /// Returns the parent of an instance; `None` if it has none, or if the parent's history has no call of it.

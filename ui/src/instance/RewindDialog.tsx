@@ -37,7 +37,7 @@ export function RewindDialog({
   const choices = plain.data?.choices?.filter((choice) => choice.instanceId === id) ?? [];
   const obvious = choices.length === 1 ? startOf(choices[0]!) : choices.length === 0 && !needsStep ? {} : undefined;
   const start = picked ?? obvious;
-  const options = { ...start, dropEvents, reopen: !hasFailed };
+  const options = { ...start, dropEvents, reopen: !hasFailed || choices.some((choice) => choice.reopen) };
   const plan = useQuery({ ...rewindPlan(hub, id, options), enabled: start !== undefined });
   const history = useQuery(steps(hub, id)).data?.items ?? [];
   const starts = startsOf(history, plain.data, start);
@@ -76,7 +76,7 @@ export function RewindDialog({
       onClose={onClose}
     >
       <p className="soft">
-        {choices.length > 0
+        {choices.length > 1
           ? "The code continued after a step failed. Longhaul cannot tell whether the later steps undid earlier ones."
           : "Steps keep their results, unless they are listed below. Nothing that has already happened is undone."}
       </p>

@@ -17,8 +17,9 @@ interface Props {
 
 export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
   const set = (part: RewindOptions) => onChange({ ...options, ...part });
-  const of = ({ from, call, failedCall = false }: RewindChoice) => ({
+  const of = ({ from, call, failedCall = false, reopen }: RewindChoice) => ({
     ...options,
+    ...(reopen && { reopen }),
     from,
     call: failedCall ? undefined : call,
     failedCall,

@@ -157,6 +157,7 @@ function effectOf(
   { activities, subOrchestrations, more, kept, failedAncestor, choices = [], messages = [] }: RewindPlan,
   id: string,
 ): string {
+  if (choices.length === 1 && choices[0]!.from === undefined) return "Its terminated sub-orchestrations continue.";
   if (choices[0]) {
     const whose = choices[0].instanceId === id ? "The code" : `The code of ${choices[0].instanceId}`;
     return `${whose} continued after the failure, so ${choices.length > 1 ? "you choose where to start" : "it starts at the failed call"}.`;

@@ -346,6 +346,7 @@ pub(super) fn batch_planned(rewinds: &BatchRewinds, has_step: bool) -> Document 
         from,
         call,
         failed_call,
+        reopen,
         text_parts,
         ..
     } in rewinds.choices.iter().filter(|_| !has_step)
@@ -354,11 +355,12 @@ pub(super) fn batch_planned(rewinds: &BatchRewinds, has_step: bool) -> Document 
             from: from.clone(),
             call: *call,
             failed_call: *failed_call,
+            reopen: *reopen,
             ..ReasonRequest::default()
         };
-        document.push(match from {
-            Some(_) => format!("{}: add{}\n", line(text_parts), Flags(&request)),
-            None => format!("{}: add no option\n", line(text_parts)),
+        document.push(match Flags(&request).to_string().as_str() {
+            "" => format!("{}: add no option\n", line(text_parts)),
+            flags => format!("{}: add{flags}\n", line(text_parts)),
         });
     }
     document

@@ -135,7 +135,7 @@ fn instance(id: &str, status: &str) -> Value {
         "input": { "text": "{\"amount\":17}", "bytes": 13 }, "cli": "",
         "actions": {
             "suspend": permit, "resume": permit, "terminate": permit, "restart": permit,
-            "rewind": permit, "raiseEvent": permit, "purge": permit, "retry": permit,
+            "rewind": permit, "reopen": permit, "raiseEvent": permit, "purge": permit, "retry": permit,
         },
     });
     let more = more.as_object().expect("a table").clone();

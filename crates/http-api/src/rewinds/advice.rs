@@ -30,6 +30,8 @@ pub(crate) struct Situation {
     pub(crate) decisions: Vec<Decision>,
     /// Number of further ones.
     pub(crate) more: usize,
+    /// Whether sub-orchestrations were terminated, which only continue with `--reopen`.
+    pub(crate) reopen: bool,
     /// Whether the cluster cannot rewind from a single call yet.
     pub(crate) needs_upgrade: bool,
 }
@@ -90,9 +92,13 @@ impl Situation {
                 .map_or(top, in_hub);
             parent = router.parent_of(&top).await?;
         }
-        let advised = router.advise_rewind(&top).await?.into_iter();
-        let mut decisions =
-            Vec::from_iter(advised.filter_map(|it| Decision::of(it.instance, it.advice)));
+        let advised = router.advise_rewind(&top).await?;
+        let reopen = advised.iter().any(|it| it.reopen);
+        let mut decisions = Vec::from_iter(
+            advised
+                .into_iter()
+                .filter_map(|it| Decision::of(it.instance, it.advice)),
+        );
         for decision in &mut decisions {
             if let Some((_, subject)) = router.rewind_subject(&in_hub(&decision.instance)).await? {
                 decision.find_undoable(&subject.events);
@@ -116,6 +122,7 @@ impl Situation {
             parent: parent.filter(has_gone_on),
             decisions,
             more,
+            reopen,
             needs_upgrade: !router.has(Feature::RewindOptions),
         })
     }
@@ -125,12 +132,20 @@ impl Situation {
         if let Some(parent) = &self.parent {
             return Some(leave_to(hub, parent));
         }
-        let last = self.decisions.last()?;
+        let top = self.top.as_ref().unwrap_or(id);
+        let plain = words::command(hub, top, None, self.reopen);
+        let Some(last) = self.decisions.last() else {
+            return self.reopen.then(|| {
+                phrase!(
+                    "{plain} continues the terminated sub-orchestrations where they stopped",
+                    plain
+                )
+            });
+        };
         let upgrade = self
             .needs_upgrade
             .then_some("finish the cluster's upgrade and ");
         let mut text = phrase!("{upgrade}choose where to rewind from", upgrade);
-        let top = self.top.as_ref().unwrap_or(id);
         let whose = |decision: &Decision| {
             (decision.instance != *id)
                 .then(|| phrase!(" of {id}", id = Phrase::name(&decision.instance)))
@@ -150,7 +165,7 @@ impl Situation {
         for (position, decision) in self.decisions.iter().enumerate() {
             if self.more > 0 && position + 1 == self.decisions.len() {
                 text += phrase!(
-                    ". Do the same for {more}, for which `longhaul instance why` shows the choices",
+                    ". Do the same for at least {more}, which `longhaul instance why` names once these are rewound",
                     more = sub_orchestrations(self.more)
                 );
             }
@@ -167,15 +182,12 @@ impl Situation {
                 _ => phrase!(". Then rewind {name}, whose code {what}", name, what),
             };
             for choice in decision.choices() {
-                text += decision.offer(hub, &choice);
+                text += decision.offer(hub, &choice, self.reopen);
             }
             text += (!is_overriding).then(|| decision.offer_redo(hub, top));
         }
         if last.instance != *top {
-            text += phrase!(
-                ". Finally, run {command}",
-                command = words::command(hub, top, None, false)
-            );
+            text += phrase!(". Finally, run {plain}", plain);
         }
         Some(text)
     }
@@ -191,9 +203,18 @@ impl Situation {
     }
 
     /// Returns the choices that [`Self::advice`] offers, in its order.
-    pub(super) fn choices(&self) -> Vec<RewindChoice> {
+    pub(super) fn choices(&self, id: &InstanceId) -> Vec<RewindChoice> {
         if self.parent.is_some() || self.needs_upgrade {
             return Vec::new();
+        }
+        if self.reopen && self.decisions.is_empty() {
+            let text =
+                Phrase::from("Continue the terminated sub-orchestrations where they stopped");
+            return vec![self.publish(
+                self.top.as_ref().unwrap_or(id),
+                Choice { from: None, text },
+                None,
+            )];
         }
         let mut all = Vec::from_iter(self.overriding().filter_map(|it| Some((it, it.redo()?))));
         for decision in &self.decisions {
@@ -204,17 +225,28 @@ impl Situation {
                 .chain(decision.redo().filter(|_| !is_overriding));
             all.extend(choices.map(|it| (decision, it)));
         }
-        let choices = all
-            .into_iter()
-            .map(|(decision, Choice { from, text })| RewindChoice {
-                instance_id: decision.instance.as_str().to_owned(),
-                call: from.as_ref().and_then(|it| Some(it.call?.get())),
-                failed_call: (from == Some(decision.failed.as_start())).then_some(true),
-                from: from.map(|it| it.name),
-                text: text.plain(),
-                text_parts: text,
-            });
-        choices.collect()
+        let all = all.into_iter();
+        all.map(|(it, choice)| self.publish(&it.instance, choice, Some(&it.failed)))
+            .collect()
+    }
+
+    fn publish(
+        &self,
+        instance: &InstanceId,
+        Choice { from, text }: Choice,
+        failed: Option<&Step>,
+    ) -> RewindChoice {
+        RewindChoice {
+            instance_id: instance.as_str().to_owned(),
+            call: from.as_ref().and_then(|it| Some(it.call?.get())),
+            failed_call: failed
+                .is_some_and(|it| from == Some(it.as_start()))
+                .then_some(true),
+            from: from.map(|it| it.name),
+            reopen: self.reopen.then_some(true),
+            text: text.plain(),
+            text_parts: text,
+        }
     }
 }
 
@@ -241,7 +273,7 @@ fn leave_to(hub: &str, parent: &Parent) -> Phrase {
                 hub,
                 &parent.instance,
                 Some(&parent.call.step.as_start()),
-                parent.status != Status::Failed,
+                true,
             );
             phrase!(
                 "check whether {id} needs repair, because it handled this failure and has finished. To run this call and all later steps \
@@ -345,6 +377,18 @@ impl Decision {
                 "If the code was reacting to that failure, continue from the failed call".into()
             }
         };
+        // Unless the error comes straight from the step, the later steps may be regular ones, as in a loop that continues on errors.
+        let may_repeat = !self.later.is_empty()
+            && self.plain != Plain::KeepsLastTurn
+            && (self.plain != Plain::Useless
+                || self.later.iter().any(|it| it.name == self.failed.name));
+        let text = text
+            + may_repeat.then(|| {
+                phrase!(
+                    " (this repeats {later} if the code reaches it again)",
+                    later
+                )
+            });
         offer(
             (self.plain != Plain::KeepsLastTurn).then(|| self.failed.as_start()),
             text,
@@ -373,8 +417,8 @@ impl Decision {
         })
     }
 
-    fn offer(&self, hub: &str, choice: &Choice) -> Phrase {
-        let command = words::command(hub, &self.instance, choice.from.as_ref(), false);
+    fn offer(&self, hub: &str, choice: &Choice, reopen: bool) -> Phrase {
+        let command = words::command(hub, &self.instance, choice.from.as_ref(), reopen);
         phrase!(". {text} with {command}", text = choice.text, command)
     }
 
@@ -390,7 +434,7 @@ impl Decision {
             )
         });
         self.redo()
-            .map(|it| self.offer(hub, &it))
+            .map(|it| self.offer(hub, &it, false))
             .unwrap_or_default()
             + restart
     }

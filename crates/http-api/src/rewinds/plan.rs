@@ -108,7 +108,7 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
         warnings: warnings::of(facts),
         advice: advice.as_ref().map(Phrase::plain),
         advice_parts: advice.unwrap_or_default(),
-        choices: facts.situation.choices(),
+        choices: facts.situation.choices(facts.id),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Explains why an instance cannot be rewound, and what to do instead.
 
+use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
-use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{ErrorCode, Phrase, phrase};
 use longhaul_routing::RewindRefusal;
 use longhaul_types::{Feature, InstanceId, NeedsUpgrade, excerpt};
@@ -14,13 +14,34 @@ use crate::state::Dashboard;
 
 /// Maximum number of step names in a hint.
 const NAMES_MAX: usize = 20;
+/// Maximum number of ancestors that are checked for a hint.
+const ANCESTORS_MAX: usize = 20;
 
 pub(super) async fn explain(
     dashboard: &Dashboard,
     (hub, key): (&str, &InstanceKey),
     options: &RewindOptions,
-    refusal: RewindRefusal,
+    mut refusal: RewindRefusal,
 ) -> Refusal {
+    // The rewind of the parent is refused as well if its own parent has its result.
+    for _ in 0..ANCESTORS_MAX {
+        let RewindRefusal::ParentHasResult { parent, .. } = &refusal else {
+            break;
+        };
+        let parent = InstanceKey::new(key.hub, parent.clone());
+        let reopen = RewindOptions {
+            reopen: true,
+            ..RewindOptions::default()
+        };
+        match dashboard
+            .router()
+            .preview_rewind(&parent, &reopen, dashboard.timestamp())
+            .await
+        {
+            Ok(Err(above @ RewindRefusal::ParentHasResult { .. })) => refusal = above,
+            _ => break,
+        }
+    }
     let mut steps = Vec::new();
     // Without the steps, the hint is only less precise, so an error is ignored.
     if let RewindRefusal::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
@@ -88,19 +109,11 @@ pub(super) fn describe(
                     hub = Phrase::name(hub)
                 )
             });
-            let command = words::command(
-                hub,
-                &parent,
-                Some(&step.as_start()),
-                status != Status::Failed,
-            );
-            return refuse(&format!(
-                "its parent {:?} already has its result",
-                parent.as_str()
-            ))
-            .hint(phrase!(
-                "{first}rewind the parent from this call with {command}",
+            let command = words::command(hub, &parent, Some(&step.as_start()), true);
+            return refuse(&format!("{:?} already has its result", parent.as_str())).hint(phrase!(
+                "{first}rewind {parent} from its call with {command}; add --dry-run to see which steps repeat",
                 first,
+                parent = Phrase::name(&parent),
                 command
             ));
         }

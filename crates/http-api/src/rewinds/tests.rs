@@ -106,7 +106,7 @@ fn earlier_steps_are_offered_only_if_later_ones_can_have_undone_them() {
             ..Situation::default()
         };
         assert_eq!(commands(&situation, "a"), expected, "{names}");
-        assert_eq!(situation.choices().len(), expected.len(), "{names}");
+        assert_eq!(situation.choices(&id("a")).len(), expected.len(), "{names}");
     }
 }
 
@@ -159,8 +159,35 @@ fn a_parent_that_may_have_compensated_is_decided_before_its_sub_orchestration_is
     ];
     assert_eq!(commands(&situation, "parent"), expected);
     assert_eq!(
-        Vec::from_iter(situation.choices().into_iter().map(|it| it.instance_id)),
+        Vec::from_iter(
+            situation
+                .choices(&id("a"))
+                .into_iter()
+                .map(|it| it.instance_id)
+        ),
         ["parent", "child", "parent"]
+    );
+}
+
+#[test]
+fn terminated_sub_orchestrations_are_continued() {
+    let situation = Situation {
+        reopen: true,
+        ..Situation::default()
+    };
+    assert_eq!(commands(&situation, "a"), ["rewind a --reopen"]);
+    assert_eq!(situation.choices(&id("a"))[0].reopen, Some(true));
+}
+
+#[test]
+fn a_loop_that_continues_on_errors_is_said_to_repeat_its_later_calls() {
+    let situation = Situation {
+        decisions: vec![rethrown("a", "Pay! Pay")],
+        ..Situation::default()
+    };
+    assert_eq!(
+        situation.choices(&id("a"))[0].text,
+        "Continue from the failed call (this repeats Pay if the code reaches it again)"
     );
 }
 
@@ -193,7 +220,7 @@ fn a_sub_orchestration_is_left_to_a_parent_that_has_not_failed_with_it() {
             ..Situation::default()
         };
         assert_eq!(commands(&situation, "child"), [expected]);
-        assert_eq!(situation.choices(), []);
+        assert_eq!(situation.choices(&id("a")), []);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Warns about the consequences of a rewind that a user may not expect.
 
-use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, WorkKind};
+use longhaul_engine::Status;
+use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, Restart, WorkKind};
 use longhaul_http_types::{Phrase, RewindWarning, phrase};
 
 use super::advice::{Decision, Plain};
@@ -12,6 +13,7 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<RewindWarning> {
     let all = [
         ("parent", parent(facts)),
         ("runs-nothing", runs_nothing(facts)),
+        ("handled", handled(facts)),
         (
             "compensated",
             compensated_above(facts).or_else(|| compensated(facts)),
@@ -19,6 +21,7 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<RewindWarning> {
         ("blocked", blocked(facts)),
         ("repeats", repeats(facts)),
         ("restarts", restarts(facts)),
+        ("reopens", reopens(facts)),
         ("may-repeat", may_repeat(facts)),
         ("last-turn", last_turn(facts)),
         ("overdue-timers", overdue_timers(facts)),
@@ -68,6 +71,23 @@ fn runs_nothing(facts: &Facts<'_>) -> Option<Phrase> {
         "The code of {id} caught the failure of {step}, so this rewind does not run that step again. Unless the code has changed, the \
          instance will fail again.",
         id = Phrase::name(&decision.instance),
+        step = words::step(&decision.failed)
+    ))
+}
+
+/// Warns if a plain rewind removes a failure but keeps steps that may have been the reaction to it.
+fn handled(facts: &Facts<'_>) -> Option<Phrase> {
+    let mut decisions = facts
+        .situation
+        .decisions
+        .iter()
+        .filter(|_| facts.options.from.is_none());
+    let decision =
+        decisions.find(|it| it.instance == *facts.id && it.plain == Plain::KeepsLaterSteps)?;
+    Some(phrase!(
+        "If {later} handled the failure of {step}, the instance will fail with a nondeterminism error. In that case, rewind from that \
+         call instead.",
+        later = decision.later_names(),
         step = words::step(&decision.failed)
     ))
 }
@@ -181,9 +201,32 @@ fn restarts(facts: &Facts<'_>) -> Option<Phrase> {
     let found = facts.preview.descendants.found.iter();
     let restarted = found.filter(|it| matches!(it.fate, ChildFate::StartsAgain(_)));
     restarted.clone().next()?;
+    let has_terminated = restarted
+        .clone()
+        .any(|it| it.fate == ChildFate::StartsAgain(Restart::Terminated));
     Some(phrase!(
-        "Sub-orchestrations that start again from their beginning also repeat their successful steps: {names}.",
+        "Sub-orchestrations that start again from their beginning also repeat their successful steps: {names}.{reopen}",
+        reopen = has_terminated
+            .then_some(" With --reopen, terminated ones continue where they stopped instead."),
         names = words::names(restarted.map(|it| &*it.child.name))
+    ))
+}
+
+/// Warns about terminated children that continue, unless the user is undoing the termination of the whole tree.
+fn reopens(facts: &Facts<'_>) -> Option<Phrase> {
+    let reopened = facts
+        .preview
+        .descendants
+        .found
+        .iter()
+        .filter(|it| it.fate == ChildFate::Reopened);
+    reopened
+        .clone()
+        .next()
+        .filter(|_| facts.preview.subject.status != Status::Terminated)?;
+    Some(phrase!(
+        "Sub-orchestrations that were terminated will continue where they stopped: {ids}.",
+        ids = words::names(reopened.map(|it| it.child.instance.as_str()))
     ))
 }
 

@@ -79,6 +79,7 @@ pub(super) fn looks() -> Vec<(&'static str, Value, &'static str)> {
             "instance rewind order-1 --dry-run",
             json!({
                 "asOf": now, "subOrchestrations": [], "kept": 3, "steps": ["Reserve", "Pay"],
+                "messages": [], "calls": {}, "warnings": [], "choices": [],
                 "activities": [{ "taskId": 1, "name": "Pay", "failure": "card declined" }],
             }),
             "Pay",

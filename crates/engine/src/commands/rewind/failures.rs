@@ -23,6 +23,11 @@ use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::history::read::{Stored, read, time_of};
 
+/// Returns the level whose rules join attempts to steps. Commands in the log name steps by their numbers, so it must stay the same.
+fn step_rules() -> FeatureLevel {
+    FeatureLevel::of_protocol(Feature::RewindOptions.protocol())
+}
+
 /// The failures that a rewind removes from a history.
 #[derive(Debug, Default)]
 pub(super) struct Undone {
@@ -45,7 +50,7 @@ pub(super) fn undone(
     level: FeatureLevel,
     horizon: Option<usize>,
 ) -> Undone {
-    let mut analysis = Analysis::of(events, level.has(Feature::RewindAfterRetries));
+    let mut analysis = Analysis::of(events, level);
     match undo {
         Undo::EveryFailure => Undone {
             places: analysis.every_failure(),
@@ -65,12 +70,12 @@ pub(super) fn undone(
 
 /// Returns the places of all further attempts, each with the place of the failure that it follows.
 pub(super) fn retries(events: &[Bytes]) -> BTreeMap<usize, usize> {
-    Analysis::of(events, true).retries
+    Analysis::of(events, step_rules()).retries
 }
 
 /// Returns whether the failure at this place was followed by a timer that has not fired, as in a retry policy.
 pub(super) fn is_backing_off(events: &[Bytes], place: usize) -> bool {
-    let analysis = Analysis::of(events, true);
+    let analysis = Analysis::of(events, step_rules());
     let mut waiting = analysis.waiting.values();
     waiting.any(|failed| analysis.failures[*failed].place == place)
 }
@@ -96,6 +101,8 @@ struct Analysis {
     end: Option<usize>,
     /// Whether timers are matched with the failures that they follow.
     follows_timers: bool,
+    /// Whether an attempt with an empty input can follow one without an input.
+    knows_empty_inputs: bool,
     turn_started_at: Option<Timestamp>,
     /// Failures of the current turn that no timer has followed yet, in order.
     without_timer: VecDeque<usize>,
@@ -169,9 +176,10 @@ impl Turn {
 }
 
 impl Analysis {
-    fn of(events: &[Bytes], follows_timers: bool) -> Self {
+    fn of(events: &[Bytes], level: FeatureLevel) -> Self {
         let mut analysis = Self {
-            follows_timers,
+            follows_timers: level.has(Feature::RewindAfterRetries),
+            knows_empty_inputs: level.has(Feature::RewindRepeatsNothing),
             ..Self::default()
         };
         for (place, event) in events.iter().enumerate() {
@@ -315,10 +323,10 @@ impl Analysis {
         let is_alike = |failed: &usize| {
             let failure = &self.failures[*failed];
             !failure.retried
-                && failure
-                    .work
-                    .as_ref()
-                    .is_some_and(|it| it.may_be_retried_by(work))
+                && failure.work.as_ref().is_some_and(|it| {
+                    it.may_be_retried_by(work)
+                        || (self.knows_empty_inputs && *it == work.without_empty_input())
+                })
         };
         let failed = self.resumed.remove(self.resumed.iter().position(is_alike)?);
         if let Some(untried) = self.failures[failed]
@@ -482,6 +490,15 @@ impl Work {
             (Self::Child { name, .. }, Self::Child { name: next, .. }) => name == next,
             _ => self == next,
         }
+    }
+
+    /// Source: Python sends the first attempt of an activity without an input, and further ones with an empty input.
+    fn without_empty_input(&self) -> Self {
+        let mut work = self.clone();
+        if let Self::Activity { input, .. } = &mut work {
+            input.take_if(|it| it.is_empty());
+        }
+        work
     }
 
     /// Returns whether equal values mean the same work. Activities without an input may be different ones.

@@ -160,3 +160,14 @@ fn a_timeout_that_fired_after_the_chosen_call_is_overdue() {
     );
     assert_eq!(overdue("| start timer:1 run:2 | fired:1 | done:2 end:3"), 0);
 }
+
+#[test]
+fn an_attempt_with_an_empty_input_retries_one_without_an_input() {
+    let steps = steps::steps(&history(
+        "| start run:1 | failed:1 delay:2 | fired:2 run:1: | done:1 run:3 | done:3",
+    ));
+    assert_eq!(
+        Vec::from_iter(steps.iter().map(|it| it.attempts.len())),
+        [2, 1]
+    );
+}
