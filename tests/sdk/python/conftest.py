@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from support.hub import Hub, Program
+from support.repairs import Shop
 from support.server import Server
 
 
@@ -80,6 +81,20 @@ def own_server() -> Iterator[Server]:
     """Returns a server that only this scenario uses, and may stop and start."""
     with _server() as server:
         yield server
+
+
+@pytest.fixture(scope="module")
+def module_server() -> Iterator[Server]:
+    """Returns a server that only the scenarios of one file use."""
+    with _server() as server:
+        yield server
+
+
+@pytest.fixture
+def shop(request: pytest.FixtureRequest, module_server: Server) -> Iterator[Shop]:
+    """Returns a hub that only this scenario uses, with a worker that runs the file's `program` and counts its steps."""
+    with Shop.open(module_server, request.module.program) as shop:
+        yield shop
 
 
 @contextmanager

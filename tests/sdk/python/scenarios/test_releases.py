@@ -6,12 +6,14 @@ import uuid
 from pathlib import Path
 
 import pytest
+from durabletask import task
 from durabletask.client import OrchestrationStatus
 from support import release_backlog, release_keys
-from support.hub import Hub, quick_reconnect
+from support.hub import Hub, Program, quick_reconnect
 from support.release_program import program
 from support.release_data import write
 from support.releases import DataDirectory, data_directories, release_of, released_builds, released_program
+from support.repairs import Shop
 from support.server import Node, Server, binary
 from support.stored import stored_by
 from support.waiting import eventually
@@ -133,6 +135,62 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
             node.stop()
 
 
+@pytest.mark.parametrize("build", released_builds("53d1c635"))  # 0.4.0
+def test_the_options_of_a_rewind_are_refused_until_the_last_node_is_upgraded(build: Path, tmp_path: Path):
+    released = released_program(build, tmp_path)
+    new, _, old = nodes = [Node(tmp_path, f"node-{number + 1}", it) for number, it in enumerate([binary(), binary(), released])]
+    payments = Program()
+
+    @payments.orchestrator
+    def payroll(ctx: task.OrchestrationContext, count: int):
+        for call in range(1, count + 1):
+            yield ctx.call_activity("pay", input=call)
+        if count == 1:
+            yield ctx.wait_for_external_event("approval")
+
+    rewinds = ["instance rewind completed --reopen --from pay --call 3", "instance rewind terminated --reopen",
+               "instance rewind failed --from pay --call 2", "instance rewind dropped --from pay --drop-events"]
+    batches = ["batch create --op rewind --reopen -q status:terminated --yes",
+               "batch create --op rewind --from pay --call failed -q status:failed --yes"]
+    try:
+        for node in nodes:
+            node.configure(nodes)
+            node.spawn()
+        for node in nodes:
+            node.wait_ready()
+        with Shop.open(new, payments) as shop:
+            shop.start(payroll, "completed", 3)
+            shop.hub.completed("completed")
+            shop.start(payroll, "terminated", 1)
+            shop.has_recorded("terminated", "taskCompleted")
+            shop.succeeds("instance terminate terminated")
+            for instance in ("failed", "dropped", "plain"):
+                shop.fail(payroll, instance, "pay 2", 3)
+            before = _ended(new, shop.hub.name)
+
+            for command in [*rewinds, *(f"{it} --dry-run" for it in rewinds), *batches]:
+                assert "upgrade" in shop.refuses(command), command
+                # The old node must not ignore an option that it does not know.
+                refused = old.cli(f"longhaul {command} --hub {shop.hub.name}")
+                assert refused.returncode != 0 and "upgrade" in refused.stderr, (command, refused.stderr)
+            assert _ended(new, shop.hub.name) == before
+            shop.repair("instance rewind plain --from pay")
+
+            old.stop()
+            old.run_as(binary())
+            old.start()
+            eventually(lambda: shop.cli(f"{rewinds[0]} --dry-run").returncode == 0, within=60, every=0.2, what="the upgrade")
+            for command in rewinds:
+                with shop.rewinding(command):
+                    shop.hub.raise_event(command.split()[2], "approval")
+                    shop.hub.completed(command.split()[2])
+            assert {it: [int(step[-1]) for step in shop.effects(it)] for it in before} == {
+                "completed": [1, 2, 3, 3], "terminated": [1], "failed": [1, 2, 3], "dropped": [1, 1, 2, 3], "plain": [1, 1, 2, 3]}
+    finally:
+        for node in nodes:
+            node.stop()
+
+
 @pytest.mark.parametrize("build", released_builds())
 def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_path: Path):
     _upgrade_and_roll_back(build, tmp_path, rolling=False)
@@ -249,9 +307,9 @@ def _wait_for_open_count(node: Node, count: int) -> None:
                within=60, every=0.5, what="the count of the instances from before the upgrade")
 
 
-def _ended(server: Server) -> dict:
-    """Returns the ended instances of the default hub, with their histories."""
-    hub = stored_by(server)["default"]
+def _ended(server: Server, hub_name: str = "default") -> dict:
+    """Returns the ended instances of a hub, with their histories."""
+    hub = stored_by(server)[hub_name]
     return {instance_id: hub["instances"][instance_id] for instance_id in hub["ended"]}
 
 
