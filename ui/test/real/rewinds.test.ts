@@ -21,7 +21,11 @@ async function open(name: string, status: string, input?: string[]) {
   const id = `${name}-${randomUUID().slice(0, 8)}`;
   await world.ask("orchestrations", { name, instanceId: id, input });
   await world.reaches(id, status);
-  const { page, complaints, close } = await visit(world.browser, world.server.url, `/hubs/default/orchestrations/${id}`);
+  const { page, complaints, close } = await visit(
+    world.browser,
+    world.server.url,
+    `/hubs/default/orchestrations/${id}`,
+  );
   onTestFinished(close);
   const dialog = page.getByRole("dialog");
   const submit = dialog.getByRole("button", { name: "Rewind", exact: true });
@@ -60,7 +64,10 @@ test("a saga is repaired from the step that was undone", async () => {
 
 test("a completed orchestration runs again from the selected step", async () => {
   const { page, dialog, rewind, plan } = await open("payroll", "Completed", ["Ann", "Bob", "Cem"]);
-  await page.getByRole("button", { name: /^Completed pay.*Bob/ }).first().click();
+  await page
+    .getByRole("button", { name: /^Completed pay.*Bob/ })
+    .first()
+    .click();
   await page.getByRole("region", { name: "Selected step" }).getByRole("button", { name: "Rewind from here" }).click();
   await plan.locator(".warning", { hasText: "Steps that have already succeeded will run again" }).waitFor();
   expect(await plan.locator("li").allInnerTexts()).toEqual([

@@ -41,24 +41,24 @@ public static class ReopeningFunctions
         $"{await context.CallActivityAsync<string>("Pack", "books")}, {await context.CallActivityAsync<string>("Ship", "Oslo")}";
 
     [FunctionName("Pack")]
-    public static string Pack([ActivityTrigger] IDurableActivityContext context)
+    public static string Pack([ActivityTrigger] string goods, string instanceId)
     {
-        Orders[context.InstanceId].Runs.Enqueue($"pack {context.GetInput<string>()}");
-        return $"packed {context.GetInput<string>()}";
+        Orders[instanceId].Runs.Enqueue($"pack {goods}");
+        return $"packed {goods}";
     }
 
     /// <summary>Its first run lasts until the end of the scenario.</summary>
     [FunctionName("Ship")]
-    public static async Task<string> Ship([ActivityTrigger] IDurableActivityContext context)
+    public static async Task<string> Ship([ActivityTrigger] string city, string instanceId)
     {
-        var order = Orders[context.InstanceId];
+        var order = Orders[instanceId];
         var isFirst = order.Runs.Count == 1;
-        order.Runs.Enqueue($"ship to {context.GetInput<string>()}");
+        order.Runs.Enqueue($"ship to {city}");
         if (isFirst)
         {
             await order.End.Task;
         }
-        return $"shipped to {context.GetInput<string>()}";
+        return $"shipped to {city}";
     }
 
     internal sealed class Order
