@@ -158,7 +158,7 @@ def test_the_options_of_a_rewind_are_refused_until_the_last_node_is_upgraded(bui
             node.spawn()
         for node in nodes:
             node.wait_ready()
-        with Shop.open(new, payments) as shop:
+        with Shop.open(new, payments, "default") as shop:
             shop.start(payroll, "completed", 3)
             shop.hub.completed("completed")
             shop.start(payroll, "terminated", 1)
@@ -166,14 +166,14 @@ def test_the_options_of_a_rewind_are_refused_until_the_last_node_is_upgraded(bui
             shop.succeeds("instance terminate terminated")
             for instance in ("failed", "dropped", "plain"):
                 shop.fail(payroll, instance, "pay 2", 3)
-            before = _ended(new, shop.hub.name)
+            before = _ended(new)
 
             for command in [*rewinds, *(f"{it} --dry-run" for it in rewinds), *batches]:
                 assert "upgrade" in shop.refuses(command), command
                 # The old node must not ignore an option that it does not know.
-                refused = old.cli(f"longhaul {command} --hub {shop.hub.name}")
+                refused = old.cli(f"longhaul {command}")
                 assert refused.returncode != 0 and "upgrade" in refused.stderr, (command, refused.stderr)
-            assert _ended(new, shop.hub.name) == before
+            assert _ended(new) == before
             shop.repair("instance rewind plain --from pay")
 
             old.stop()
@@ -307,9 +307,9 @@ def _wait_for_open_count(node: Node, count: int) -> None:
                within=60, every=0.5, what="the count of the instances from before the upgrade")
 
 
-def _ended(server: Server, hub_name: str = "default") -> dict:
-    """Returns the ended instances of a hub, with their histories."""
-    hub = stored_by(server)[hub_name]
+def _ended(server: Server) -> dict:
+    """Returns the ended instances of the default hub, with their histories."""
+    hub = stored_by(server)["default"]
     return {instance_id: hub["instances"][instance_id] for instance_id in hub["ended"]}
 
 

@@ -13,7 +13,7 @@ from durabletask.internal import orchestrator_service_pb2 as pb
 from support import raw
 from support.api import Api
 from support.hub import Hub, Program
-from support.repairs import MISTYPED, NOT_FOUND, Shop, commands, warnings
+from support.repairs import MISTYPED, NOT_FOUND, SKIPPED_SOME, Shop, commands, warnings
 from support.server import three_nodes
 from support.waiting import eventually
 
@@ -111,7 +111,7 @@ def test_without_reopen_only_failed_instances_are_rewound(shop: Shop):
         shop.hub.refused("RewindInstance", pb.RewindInstanceRequest(instanceId=instance), grpc.StatusCode.FAILED_PRECONDITION)
         for options in ("", "--dry-run", "--from pay --call 3"):
             assert "--reopen" in shop.refuses(f"instance rewind {instance} {options}")
-        assert shop.json(f"batch create --op rewind -q status:{instance} --yes --wait")["done"] == 0
+        assert shop.json(f"batch create --op rewind -q status:{instance} --yes --wait", SKIPPED_SOME)["done"] == 0
         assert shop.hub.status(instance) == status
     shop.refuses("instance rewind missing", NOT_FOUND)
     shop.refuses("instance rewind missing --reopen", NOT_FOUND)
@@ -184,7 +184,7 @@ def test_a_batch_job_reopens_only_the_statuses_that_its_filter_names(shop: Shop)
     for selection in ("--all", "--query=-status:failed", "-q name:payroll"):
         refusal = shop.refuses(f"{job} {selection}", MISTYPED)
     [term] = re.findall("status:completed", refusal)
-    warned = " ".join(shop.succeeds(f"{job} -q 'name:payroll {term}'").stderr.split())
+    warned = shop.refuses(f"{job} -q 'name:payroll {term}'", SKIPPED_SOME)
     assert re.search("warning for 2 of 3 checked instances, such as [a-z]+: Steps that have already succeeded", warned), warned
     assert "warning for 1 of 3 checked instances, such as short: It will be skipped" in warned
     for instance, calls in (("march", [1, 2, 3, 4, 3, 4]), ("april", [1, 2, 3, 3]), ("short", [1, 2])):

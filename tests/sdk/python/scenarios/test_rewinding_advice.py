@@ -7,7 +7,7 @@ import pytest
 from durabletask import task
 from support import raw
 from support.hub import Program
-from support.repairs import LEDGER, Shop, choice, commands, warnings
+from support.repairs import LEDGER, SKIPPED_SOME, Shop, choice, commands, warnings
 
 pytestmark = pytest.mark.own_server
 
@@ -26,9 +26,12 @@ def payroll(ctx: task.OrchestrationContext, error: str | None):
             yield ctx.call_activity("pay", input=call)
     except task.TaskFailedError:
         yield ctx.call_activity("alert")
-        if error:
-            raise RuntimeError(error) from None
-        raise
+        if not error:
+            raise
+    else:
+        return
+    # Outside the handler, the SDK does not attach the step's failure.
+    raise RuntimeError(error)
 
 
 @program.orchestrator
@@ -264,7 +267,7 @@ def test_a_batch_job_continues_each_instance_from_its_own_failed_call(shop: Shop
     rewinds = shop.json(f"{job} {options} --dry-run")["rewinds"]
     assert {it["name"]: (it["count"], it["succeeded"]) for it in rewinds["steps"]} == {"pay": (3, 0), "alert": (3, 3)}
     assert {it["warning"]["kind"]: it["count"] for it in rewinds["warnings"]} == {"compensated": 3, "repeats": 3, "skipped": 1}
-    done = shop.json(f"{job} {options} --yes --wait")
+    done = shop.json(f"{job} {options} --yes --wait", SKIPPED_SOME)
     assert (done["done"], done["skipped"], done["failed"]) == (3, 1, 0)
     for instance, call in failed_at.items():
         shop.hub.completed(instance)

@@ -23,7 +23,7 @@ from support.waiting import DEADLINE_S, eventually
 ACTIVITIES = ("alert", "charge", "check", "download", "escalate", "pack", "pay", "price", "release", "reserve", "ship", "store")
 LEDGER = EntityInstanceId("ledger", "main")
 # The exit codes of the command line.
-MISTYPED, NOT_FOUND, REFUSED = 2, 3, 5
+MISTYPED, NOT_FOUND, REFUSED, SKIPPED_SOME = 2, 3, 5, 7
 
 
 class Run(NamedTuple):
@@ -55,9 +55,9 @@ def warnings(plan: dict) -> list[str]:
 class Shop:
     """A task hub with a worker. Steps are named as in `pay 4`, or as in `order-1 pay 4` for a single instance."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, hub: str | None) -> None:
         self.server = server
-        self.hub = Hub(server.address, f"shop-{uuid.uuid4().hex[:12]}")
+        self.hub = Hub(server.address, hub or f"shop-{uuid.uuid4().hex[:12]}")
         self.runs: list[Run] = []
         self.broken: set[str] = set()
         self._succeeded: list[Run] = []
@@ -65,8 +65,8 @@ class Shop:
 
     @classmethod
     @contextmanager
-    def open(cls, server: Server, program: Program) -> Iterator[Shop]:
-        shop = cls(server)
+    def open(cls, server: Server, program: Program, hub: str | None = None) -> Iterator[Shop]:
+        shop = cls(server, hub)
         try:
             shop._serve(program)
             yield shop
@@ -130,10 +130,13 @@ class Shop:
         """Runs a command without standard input. It gets the task hub unless it names one, as printed commands do."""
         return self.server.cli(f"longhaul {command}" + ("" if " --hub " in command else f" --hub {self.hub.name}"))
 
-    def succeeds(self, command: str) -> subprocess.CompletedProcess[str]:
+    def exits(self, code: int, command: str) -> subprocess.CompletedProcess[str]:
         done = self.cli(command)
-        assert done.returncode == 0, f"{command}: {done.stderr}"
+        assert done.returncode == code, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
         return done
+
+    def succeeds(self, command: str) -> subprocess.CompletedProcess[str]:
+        return self.exits(0, command)
 
     def prints(self, command: str) -> str:
         """Returns the output of a command on one line."""
@@ -141,12 +144,10 @@ class Shop:
 
     def refuses(self, command: str, code: int = REFUSED) -> str:
         """Returns the error of a command on one line."""
-        done = self.cli(command)
-        assert done.returncode == code, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
-        return " ".join(done.stderr.split())
+        return " ".join(self.exits(code, command).stderr.split())
 
-    def json(self, command: str) -> Any:
-        return json.loads(self.succeeds(f"{command} -o json").stdout)
+    def json(self, command: str, code: int = 0) -> Any:
+        return json.loads(self.exits(code, f"{command} -o json").stdout)
 
     def why(self, instance: str) -> str:
         return self.prints(f"instance why {instance}")
