@@ -3,7 +3,6 @@
 import re
 from collections import Counter
 from datetime import timedelta
-from pathlib import Path
 
 import grpc
 import pytest
@@ -14,7 +13,7 @@ from support import raw
 from support.api import Api
 from support.hub import Hub, Program
 from support.repairs import MISTYPED, NOT_FOUND, SKIPPED_SOME, Shop, commands, warnings
-from support.server import three_nodes
+from support.server import Server
 from support.waiting import eventually
 
 pytestmark = pytest.mark.own_server
@@ -193,7 +192,7 @@ def test_a_batch_job_reopens_only_the_statuses_that_its_filter_names(shop: Shop)
 
 
 @pytest.mark.timeout(400)
-def test_a_batch_job_undoes_the_termination_of_a_thousand_instances(tmp_path: Path):
+def test_a_batch_job_undoes_the_termination_of_a_thousand_instances(own_server: Server):
     orders = [f"order-{number}" for number in range(1000)]
     runs: list[str] = []
 
@@ -217,25 +216,25 @@ def test_a_batch_job_undoes_the_termination_of_a_thousand_instances(tmp_path: Pa
             raise TimeoutError
         work.get_result()
 
-    with three_nodes(tmp_path) as nodes:
-        hub = Hub(nodes[0].address)
-        try:
-            hub.worker(orchestrators=[order, parcel], activities=[record], filters="auto")
-            carrier = hub.raw_worker(activities=["ship"], maxConcurrentActivityWorkItems=len(orders))
-            hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=it, name="order") for it in orders])
-            shipments = [carrier.activity(f"{it}.parcel", within=150) for it in orders]
-            nodes[1].prints("batch create --op terminate -q root:true --yes --wait")
-            assert {hub.ended(f"{it}.parcel").runtime_status for it in orders} == {OrchestrationStatus.TERMINATED}
-            # These results arrive after the termination, and are recorded for the rewind.
-            for shipment in shipments[:100]:
-                carrier.finish(shipment)
-            carrier.close()
+    hub = Hub(own_server.address)
+    try:
+        worker = hub.worker(orchestrators=[order, parcel], activities=[record], filters="auto")
+        carrier = hub.raw_worker(activities=["ship"], maxConcurrentActivityWorkItems=len(orders))
+        hub.calls("StartInstance", [pb.CreateInstanceRequest(instanceId=it, name="order") for it in orders])
+        shipments = [carrier.activity(f"{it}.parcel", within=150) for it in orders]
+        # Without the worker, these results are recorded but not yet processed at the termination.
+        worker.stop()
+        for shipment in shipments[:100]:
+            carrier.finish(shipment)
+        own_server.prints("batch create --op terminate -q root:true --yes --wait")
+        assert {hub.ended(f"{it}.parcel").runtime_status for it in orders} == {OrchestrationStatus.TERMINATED}
+        carrier.close()
 
-            hub.worker(activities=[ship], filters="auto")
-            nodes[2].prints("batch create --op rewind --reopen -q 'status:terminated root:true' --yes --wait")
-            for instance in orders:
-                hub.completed(instance, within=150)
-        finally:
-            hub.close()
+        hub.worker(orchestrators=[order, parcel], activities=[record, ship], filters="auto")
+        own_server.prints("batch create --op rewind --reopen -q 'status:terminated root:true' --yes --wait")
+        for instance in orders:
+            hub.completed(instance, within=150)
+    finally:
+        hub.close()
     expected = [f"{it}{step}" for it in orders for step in (" charge", ".parcel pack")]
     assert Counter(runs) == Counter(expected + [f"{it}.parcel ship" for it in orders[100:]])
