@@ -216,8 +216,8 @@ def test_the_signal_and_the_activity_of_the_failing_turn_happen_once(shop: Shop)
     shop.has_failed("order")
     shop.has_started("book")
     shop.broken.clear()
-    [command] = commands(shop.why("order"))
-    shop.repair(command)
+    # The signal could have been a compensation, so the advice offers choices.
+    shop.repair(choice(shop.why("order"), FROM_THE_CALL))
     assert sorted(shop.effects()) == ["book", "charge", "check", "close", "ship"]
 
 
