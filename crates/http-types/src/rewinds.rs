@@ -228,7 +228,7 @@ pub struct RewindChoice {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BatchRewinds {
-    /// Number of eligible instances that were checked: up to 100, in the order of `sample`.
+    /// Number of eligible instances that were checked: up to 100, spread over their orchestration names.
     pub checked: u64,
     /// The steps that run again in those instances, by name. At most 50.
     pub steps: Vec<BatchRewoundStep>,

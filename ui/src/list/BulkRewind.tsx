@@ -1,4 +1,4 @@
-/** The options of a bulk rewind, and what it would run again in the first orchestrations. */
+/** The options of a bulk rewind, and what it would run again in a sample of the orchestrations. */
 import type { BatchRewinds, RewindChoice } from "../api/types";
 import { RewindChoices } from "../instance/RewindChoices";
 import { count, plural } from "../logic/numbers";

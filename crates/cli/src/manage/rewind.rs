@@ -263,7 +263,12 @@ fn repeated(plan: &RewindPlan) -> Document {
         )
     });
     let children = plan.sub_orchestrations.iter().map(|it| {
-        let name = format!("{} {}", it.name, it.instance_id);
+        let how = if it.starts_again.is_some() {
+            "starts over"
+        } else {
+            "continues"
+        };
+        let name = format!("{} {} ({how})", it.name, it.instance_id);
         row(
             RewoundKind::SubOrchestration,
             it.task_id,

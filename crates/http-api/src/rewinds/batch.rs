@@ -1,10 +1,10 @@
-//! Combines the plans of a batch job's first instances.
+//! Combines the plans of a sample of a batch job's instances.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use longhaul_engine::InstanceKey;
+use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
     BatchRewindWarning, BatchRewinds, BatchRewoundStep, ErrorCode, Phrase, RewindPlan,
     RewindWarning, RewoundKind, RewoundOutcome,
@@ -24,16 +24,33 @@ const AT_ONCE: usize = 4;
 /// Maximum number of step names.
 const STEPS_MAX: usize = 50;
 
-/// Returns the combined plans of the first `eligible` instances.
+/// Chooses the instances to check. Orchestration names take turns, so that a frequent one hides no other.
+pub(crate) fn sample<'a>(eligible: impl Iterator<Item = &'a InstanceView>) -> Vec<InstanceKey> {
+    let mut seen = BTreeMap::<&str, usize>::new();
+    let mut ranked = Vec::from_iter(eligible.map(|view| {
+        let rank = seen
+            .entry(&view.name)
+            .and_modify(|it| *it += 1)
+            .or_default();
+        (*rank, view)
+    }));
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked
+        .into_iter()
+        .take(CHECKED_MAX)
+        .map(|(_, view)| view.key.clone())
+        .collect()
+}
+
+/// Returns the combined plans of a [`sample`].
 pub(crate) async fn preview(
     dashboard: &Dashboard,
     hub: &str,
     wanted: &Wanted,
-    mut eligible: Vec<InstanceKey>,
+    sample: Vec<InstanceKey>,
 ) -> Result<BatchRewinds, Refusal> {
     let _permit = dashboard.budget().take().await?;
-    eligible.truncate(CHECKED_MAX);
-    let plans = eligible.into_iter().map(|key| async move {
+    let plans = sample.into_iter().map(|key| async move {
         let plan = super::plan(dashboard, (hub, &key), wanted).await;
         (key, plan)
     });

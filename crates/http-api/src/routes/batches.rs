@@ -108,6 +108,7 @@ pub(super) async fn create(
         audit::notes().object("plan a batch job", selection);
         plan.sample = attention::rows(&dashboard, &matches[..matches.len().min(SAMPLE)]).await;
         if request.action == BatchAction::Rewind {
+            let eligible = rewinds::batch::sample(eligible.into_iter().map(|it| &matches[it]));
             // A plan is still useful without this part.
             plan.rewinds = rewinds::batch::preview(&dashboard, &hub.name, &rewind, eligible)
                 .await
@@ -213,13 +214,13 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
 }
 
 /// Counts the matching instances, as [`search::each`] finds them. Returns a plan without a sample and terms, the matches, and
-/// the keys of those that are eligible.
+/// the positions of those that are eligible.
 async fn plan(
     dashboard: &Dashboard,
     hub: &Hub,
     operation: &Operation,
     target: &Target,
-) -> Result<(BatchPlan, Vec<InstanceView>, Vec<InstanceKey>), Refusal> {
+) -> Result<(BatchPlan, Vec<InstanceView>, Vec<usize>), Refusal> {
     let mut plan = BatchPlan {
         as_of: target.as_of(),
         matches: 0,
@@ -264,12 +265,15 @@ async fn plan(
     }
     plan.matches = matches.len() as u64;
     let (as_of, mut eligible) = (plan.as_of, Vec::new());
-    for lot in matches.chunks(CHECKED_AT_ONCE) {
+    for (first, lot) in (0..)
+        .step_by(CHECKED_AT_ONCE)
+        .zip(matches.chunks(CHECKED_AT_ONCE))
+    {
         let permits = lot
             .iter()
             .map(|view| selection::permit(dashboard, operation, view, as_of));
-        for (view, permit) in lot.iter().zip(join_all(permits).await) {
-            eligible.extend(permit?.allowed.then(|| view.key.clone()));
+        for (position, permit) in (first..).zip(join_all(permits).await) {
+            eligible.extend(permit?.allowed.then_some(position));
         }
     }
     plan.eligible = eligible.len() as u64;
