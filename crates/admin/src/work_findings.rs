@@ -235,7 +235,7 @@ pub(super) fn failing(
             ),
             phrase!(
                 "`longhaul instance causes --hub {hub} -q 'ended>-1h'` groups failed instances by cause; the filter \
-                 attention:retrying finds those that are still retrying",
+                 last-error:* finds those that are still retrying",
                 hub,
             ),
         ))

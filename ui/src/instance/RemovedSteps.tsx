@@ -69,7 +69,7 @@ interface Props {
 function Rewind({ hub, id, rewind }: Props) {
   const [isOpen, setOpen] = useState(false);
   const { number, at, status, steps, otherCalls, output, failure, droppedEvents } = rewind;
-  const names = steps.map(({ name, calls }) => (calls === 1 ? name : `${name} (${count(calls)} calls)`));
+  const names = steps.map(({ name, calls }) => (calls === 1 ? name : `${name} (${count(calls)} times)`));
   if (otherCalls > 0) names.push(`and ${count(otherCalls)} more`);
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>

@@ -118,6 +118,7 @@ export function BulkDialog({
       onClose={onClose}
     >
       <p className="soft">{about.means}</p>
+      {action === "rewind" && <BulkRewind hub={hub} options={typed} onChange={setTyped} rewinds={plan.data?.rewinds} />}
       {plan.error ? <ErrorNote error={plan.error} /> : plan.data ? <Plan plan={plan.data} /> : <Loading />}
       {action === "retry" && <ForceRetry sample={plan.data?.sample ?? []} value={force} onChange={setForce} />}
       {action !== "restart" && action !== "purge" && (
@@ -128,7 +129,6 @@ export function BulkDialog({
           hint="Stored in the history of each orchestration."
         />
       )}
-      {action === "rewind" && <BulkRewind hub={hub} options={typed} onChange={setTyped} rewinds={plan.data?.rewinds} />}
       {action === "restart" && (
         <Check label="Replace the old instances, and delete their histories" value={replaces} onChange={setReplaces} />
       )}

@@ -26,7 +26,6 @@ export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
   });
   return (
     <>
-      {rewinds && rewinds.checked > 0 && <Summary hub={hub} rewinds={rewinds} />}
       <RewindChoices
         choices={rewinds?.choices ?? []}
         isChosen={(choice) => JSON.stringify(fieldsOf(of(choice))) === JSON.stringify(fieldsOf(options))}
@@ -51,6 +50,7 @@ export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
         value={options.reopen ?? false}
         onChange={(reopen) => set({ reopen })}
       />
+      {rewinds && rewinds.checked > 0 && <Summary hub={hub} rewinds={rewinds} />}
     </>
   );
 }

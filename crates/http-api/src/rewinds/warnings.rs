@@ -104,10 +104,12 @@ fn compensated(facts: &Facts<'_>) -> Option<Phrase> {
             decision.plain,
             Plain::KeepsLaterSteps | Plain::KeepsLastTurn
         );
-    (reruns_failed && decision.undoable.are_kept_by(&facts.preview.plan)).then(|| {
+    let kept = decision.undoable.kept_by(&facts.preview.plan);
+    (reruns_failed && !kept.is_empty()).then(|| {
         phrase!(
-            "{later} ran after {step} failed. If that undid a step whose result this rewind keeps, the instance will continue as if \
-             that step were still in effect.{restart}",
+            "{later} ran after {step} failed. This rewind does not repeat {kept}. If any of that was undone, the instance will \
+             continue as if it were still in effect.{restart}",
+            kept = words::names(kept),
             later = decision.later_names(),
             step = words::step(&decision.failed),
             restart = decision.undoable.needs_restart.then_some(" Only a restart repeats its first signals or entity calls.")

@@ -100,7 +100,7 @@ fn facts(rewind: &PastRewind, clock: &Clock) -> Document {
 fn steps(rewind: &PastRewind) -> String {
     let mut names = Vec::from_iter(rewind.steps.iter().map(|step| match step.calls {
         1 => one_line(&step.name),
-        calls => format!("{} ({calls} calls)", one_line(&step.name)),
+        calls => format!("{} ({calls} times)", one_line(&step.name)),
     }));
     names.extend((rewind.other_calls > 0).then(|| format!("and {} more", rewind.other_calls)));
     match names.is_empty() {

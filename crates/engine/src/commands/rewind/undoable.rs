@@ -1,5 +1,9 @@
 //! Finds the actions that error handling may have undone, and the rewind that repeats them.
 
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::actions::{Entry, WorkKind, entries};
@@ -14,7 +18,8 @@ pub struct Undoable {
     /// Whether some of them precede that step, so that only a restart repeats all. No rewind starts at a signal or sent event, or at
     /// several parallel entity calls.
     pub needs_restart: bool,
-    count: usize,
+    /// Their names, in the order of the history.
+    names: Vec<Arc<str>>,
     /// Place of the first action of the error handling.
     end: usize,
 }
@@ -47,13 +52,17 @@ impl Undoable {
         Self {
             first: start.map(|it| FromStep {
                 // Without a number, the steps that ran in parallel with it run again, too.
-                call: (it.action.kind == WorkKind::EntityCall).then_some(std::num::NonZeroU32::MIN),
+                call: (it.action.kind == WorkKind::EntityCall).then_some(NonZeroU32::MIN),
                 ..FromStep::first(&*it.action.name)
             }),
             needs_restart: done
                 .first()
                 .is_some_and(|first| start.is_none_or(|it| *first < it.place)),
-            count: done.len(),
+            names: entries
+                .iter()
+                .filter(has_effect)
+                .map(|it| it.action.name.clone())
+                .collect(),
             end,
         }
     }
@@ -61,12 +70,12 @@ impl Undoable {
     /// Returns whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.count == 0
+        self.names.is_empty()
     }
 
-    /// Returns whether a rewind continues as if some of them were still in effect.
+    /// Returns the names of those that a rewind does not repeat, and so takes to be still in effect.
     #[must_use]
-    pub fn are_kept_by(&self, plan: &RewindPlan) -> bool {
+    pub fn kept_by(&self, plan: &RewindPlan) -> Vec<&str> {
         let repeats = plan
             .repeats
             .iter()
@@ -75,7 +84,21 @@ impl Undoable {
             .children
             .iter()
             .filter(|it| it.place < self.end && it.failure.is_none());
-        repeats.count() + children.count() < self.count
+        let mut repeated = BTreeMap::<&str, usize>::new();
+        for name in repeats
+            .map(|it| &it.name)
+            .chain(children.map(|it| &it.name))
+        {
+            *repeated.entry(name).or_default() += 1;
+        }
+        let is_kept = |name: &&str| match repeated.get_mut(*name) {
+            Some(count @ 1..) => {
+                *count -= 1;
+                false
+            }
+            _ => true,
+        };
+        self.names.iter().map(|it| &**it).filter(is_kept).collect()
     }
 }
 
