@@ -15,7 +15,7 @@ pub use crate::commands::rewind::advice::{
 pub use crate::commands::rewind::fate::{ChildFate, PlannedChild, Restart};
 pub use crate::commands::rewind::late::{Leftovers, leftovers};
 pub use crate::commands::rewind::plan::{
-    Before, Condition, OverdueTimer, Repeat, RewindPlan, plan,
+    Before, Condition, OverdueTimer, Repeat, RewindPlan, plan, plan_restart,
 };
 pub use crate::commands::rewind::steps::{Step, StepOutcome, steps};
 pub use crate::commands::rewind::undoable::Undoable;

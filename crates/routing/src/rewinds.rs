@@ -72,7 +72,7 @@ pub struct Descendants {
     pub found: Vec<Descendant>,
     /// Number of further ones that are known, but were not looked up.
     pub unchecked: usize,
-    /// The first actions that happen again in those that are rewound or reopened.
+    /// The first actions that happen again in those that are rewound, are reopened or start over.
     pub repeats: Vec<(InstanceId, Repeat)>,
     /// Number of all such actions.
     pub repeat_count: usize,
@@ -124,7 +124,7 @@ pub struct Parent {
 }
 
 impl Descendants {
-    fn add(&mut self, child: &PlannedChild, subject: &Subject, plan: &RewindPlan) {
+    fn add(&mut self, child: &PlannedChild, plan: &RewindPlan) {
         let id = || child.instance.clone();
         let repeats = plan.repeats.iter().cloned().map(|mut repeat| {
             repeat.condition = within(child.condition, repeat.condition);
@@ -143,8 +143,6 @@ impl Descendants {
             .extend(timers.take(LISTED_MAX - self.overdue_timers.len()));
         self.running_nothing.extend(plan.runs_nothing.then(id));
         self.kept += plan.kept;
-        self.kept_events += subject.late_events.kept;
-        self.dropped_events += subject.late_events.dropped;
     }
 }
 
@@ -454,7 +452,7 @@ impl Router {
         Ok(plan.map(|it| it.children).unwrap_or_default())
     }
 
-    /// Returns what becomes of the children in the plan for the instance `root`, and of the children of those that continue.
+    /// Returns what becomes of the children in the plan for the instance `root`, and of the children of those that run again.
     async fn descendants(
         &self,
         root: &InstanceKey,
@@ -469,17 +467,40 @@ impl Router {
             all.unchecked += children.len().saturating_sub(room);
             children.truncate(room);
             let found = self.look_up(&parent, children).await?;
-            let is_rewound =
-                |it: &&Descendant| matches!(it.fate, ChildFate::Rewound | ChildFate::Reopened);
-            rewound.extend(found.iter().filter(is_rewound).map(|it| it.child.clone()));
+            let runs_again = |it: &&Descendant| match it.fate {
+                ChildFate::StartsAgain(why) => {
+                    matches!(why, Restart::CalledAgain | Restart::Terminated)
+                }
+                fate => matches!(fate, ChildFate::Rewound | ChildFate::Reopened),
+            };
+            rewound.extend(found.iter().filter(runs_again).cloned());
             all.found.extend(found);
-            if let Some(child) = rewound.pop_front() {
+            if let Some(Descendant {
+                parent,
+                child,
+                fate,
+            }) = rewound.pop_front()
+            {
                 let key = InstanceKey::new(root.hub, child.instance.clone());
                 let mut children = Vec::new();
-                if let Some((_, subject)) = self.rewind_subject(&key).await?
-                    && let Ok(plan) = self.plan(&subject, &child.options(), now)
-                {
-                    all.add(&child, &subject, &plan);
+                // The ID of a removed call may belong to another instance by now.
+                let subject = self
+                    .rewind_subject(&key)
+                    .await?
+                    .filter(|(view, _)| view.parent == Some(parent));
+                if let Some((_, subject)) = subject {
+                    let plan = match fate {
+                        ChildFate::StartsAgain(_) => {
+                            rewind::plan_restart(&subject.events, self.partitions().allowed_level())
+                        }
+                        _ => {
+                            all.kept_events += subject.late_events.kept;
+                            all.dropped_events += subject.late_events.dropped;
+                            self.plan(&subject, &child.options(), now)
+                                .unwrap_or_default()
+                        }
+                    };
+                    all.add(&child, &plan);
                     children = plan.children;
                 }
                 for it in &mut children {

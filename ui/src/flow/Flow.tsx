@@ -75,7 +75,11 @@ export function Flow({ run, admits }: Pick<Scene, "run" | "admits">) {
   const { instanceId, createdAt, continuedAt, completedAt, status } = run.instance;
   const now = useEnd(completedAt);
   const canvas = useRef<HTMLElement>(null);
-  const { zoomIn, zoomOut, fit } = useZoom(canvas, [run.tree, run.extents, run.selection, admits]);
+  const content = useMemo(
+    () => [run.tree, run.extents, run.selection, admits],
+    [run.tree, run.extents, run.selection, admits],
+  );
+  const { zoomIn, zoomOut, fit } = useZoom(canvas, content);
   const scene = { run, admits, now, path: [instanceId] };
   return (
     <div className="flow">

@@ -8,8 +8,8 @@ const LEGIBLE = 0.55;
 /** `legible` fits the whole drawing if it stays legible, and otherwise its width. `whole` always fits all of it. */
 type Zoom = number | "legible" | "whole";
 
-/** `content` changes whenever the drawing may have another size. */
-export function useZoom(canvas: RefObject<HTMLElement | null>, content: unknown[]) {
+/** `content` must be another object whenever the drawing may have another size. */
+export function useZoom(canvas: RefObject<HTMLElement | null>, content: object) {
   const [zoom, setZoom] = useState<Zoom>("legible");
   const [resizes, setResizes] = useState(0);
   const applied = useRef(1);
@@ -24,7 +24,7 @@ export function useZoom(canvas: RefObject<HTMLElement | null>, content: unknown[
     const element = canvas.current!;
     applied.current = typeof zoom === "number" ? zoom : fitted(element, zoom);
     element.style.setProperty("--zoom", String(applied.current));
-  }, [zoom, resizes, ...content]);
+  }, [canvas, zoom, resizes, content]);
   const change = (by: number) => setZoom(Math.min(LARGEST, Math.max(SMALLEST, applied.current + by)));
   const fit = () => (setZoom("whole"), setResizes(resizes + 1));
   return { zoomIn: () => change(STEP), zoomOut: () => change(-STEP), fit };

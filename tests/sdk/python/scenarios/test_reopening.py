@@ -156,9 +156,9 @@ def test_a_child_whose_parent_has_its_result_is_rewound_through_the_parent(shop:
     shop.start(month_end, "parent", waits)
     shop.has_recorded("parent", "subOrchestrationInstanceCompleted")
     refusal = shop.refuses("instance rewind child --reopen --from pay")
-    assert ("terminate the parent" in refusal) == waits
+    assert len(commands(refusal)) == 1 + waits
     if waits:
-        shop.succeeds("instance terminate parent")
+        shop.succeeds(commands(refusal)[0])
     with shop.rewinding(commands(refusal)[-1]) as plan:
         approve(shop, "parent")
     assert "restarts" in warnings(plan)

@@ -159,9 +159,9 @@ class Shop:
         printed = " ".join(self.succeeds(command).stderr.split())
         assert printed.count("warning:") == len(plan["warnings"]), printed
         yield plan
-        restarted = {it["instanceId"] for it in plan["subOrchestrations"] if "startsAgain" in it}
+        purged = {it["instanceId"] for it in plan["subOrchestrations"] if it.get("startsAgain") == "it was purged"}
         repeated = Counter((it.instance, it.name, it.call or 1) for it in self.runs[len(before):]
-                           if it in before and it.instance not in restarted)
+                           if it in before and it.instance not in purged)
 
         def planned(steps: list[dict]) -> Counter:
             return Counter((it.get("instanceId", root), it["name"], it.get("call", 1)) for it in steps)

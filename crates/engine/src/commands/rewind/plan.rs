@@ -202,6 +202,31 @@ pub fn plan(
     Ok(plan)
 }
 
+/// Returns what runs again if an instance with this history starts over.
+#[must_use]
+pub fn plan_restart(events: &[Bytes], level: FeatureLevel) -> RewindPlan {
+    let entries = entries(events);
+    let steps = steps::of_entries(events, &entries);
+    let mut plan = RewindPlan::default();
+    for (entry, repeat) in repeats(entries.iter(), &steps) {
+        match read(&events[entry.place]) {
+            Stored::ChildCreated(child) => plan.children.push(PlannedChild {
+                task_id: child.id,
+                instance: child.instance,
+                name: child.name,
+                place: entry.place,
+                failure: repeat.failure,
+                condition: repeat.condition,
+                call: CallState::Removed,
+                reopen: false,
+                level,
+            }),
+            _ => plan.repeats.push(repeat),
+        }
+    }
+    plan
+}
+
 /// Describes actions as ones that happen again if they are reached. Of the attempts of a step, only the first one is included.
 pub(super) fn repeats<'a>(
     entries: impl Iterator<Item = &'a Entry>,
