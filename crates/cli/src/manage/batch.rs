@@ -112,10 +112,10 @@ pub struct CreateArgs {
     #[arg(long, value_name = "DURATION", requires = "wait", value_parser = crate::typed::duration)]
     timeout: Option<Duration>,
 
-    #[command(flatten, next_help_heading = "Options for --op rewind")]
+    #[command(flatten)]
     rewind: RewindArgs,
 
-    #[command(flatten, next_help_heading = None)]
+    #[command(flatten)]
     target: InHub,
 }
 

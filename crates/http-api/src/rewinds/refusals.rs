@@ -80,14 +80,12 @@ pub(super) fn describe(
         )
     };
     let name = excerpt::of(options.from.as_ref().map_or("", |it| &it.name));
-    let run = |verb: &'static str| {
-        phrase!(
-            "`longhaul instance {verb} {id} --hub {hub}`",
-            verb,
-            id = Phrase::name(id),
-            hub = Phrase::name(hub)
-        )
-    };
+    let (instance, in_hub) = (Phrase::name(id), Phrase::name(hub));
+    let restart = phrase!(
+        "run it again with `longhaul instance restart {instance} --hub {in_hub}`",
+        instance,
+        in_hub
+    );
     let obstacle = match refusal {
         RewindRefusal::Obstacle(obstacle) => obstacle,
         RewindRefusal::NotFound => {
@@ -126,24 +124,19 @@ pub(super) fn describe(
                 .unwrap_or_default(),
         ),
         Obstacle::Open(_) => refuse("it has not finished").hint(phrase!(
-            "terminate it first with {command}",
-            command = run("terminate")
+            "terminate it first with `longhaul instance terminate {instance} --hub {in_hub}`",
+            instance,
+            in_hub
         )),
         Obstacle::NeedsStep if steps.is_empty() => {
-            refuse("it has finished without calling any step").hint(phrase!(
-                "run it again with {command}",
-                command = run("restart")
-            ))
+            refuse("it has finished without calling any step").hint(restart)
         }
         Obstacle::NeedsStep => refuse("it has completed, so a step to start from is required")
             .hint(phrase!(
                 "add --from with one of its steps: {steps}",
                 steps = list(steps)
             )),
-        Obstacle::NeverRan => refuse("it was terminated before it started running").hint(phrase!(
-            "run it again with {command}",
-            command = run("restart")
-        )),
+        Obstacle::NeverRan => refuse("it was terminated before it started running").hint(restart),
         Obstacle::NoSuchStep => {
             let message = format!(
                 "instance '{id}' has not called an activity or sub-orchestration named '{name}'"
