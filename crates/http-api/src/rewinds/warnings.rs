@@ -1,5 +1,7 @@
 //! Warns about the consequences of a rewind that a user may not expect.
 
+use std::collections::BTreeSet;
+
 use longhaul_engine::Status;
 use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, Restart, WorkKind};
 use longhaul_http_types::{Phrase, RewindWarning, phrase};
@@ -157,10 +159,14 @@ fn repeats(facts: &Facts<'_>) -> Option<Phrase> {
         .map(|(_, it)| it)
         .filter(|it| it.before == Before::Succeeded && it.condition != Condition::IfReachedLater);
     succeeded.clone().next()?;
+    let certain = succeeded
+        .clone()
+        .filter(|it| it.condition == Condition::Always);
+    let certain = BTreeSet::from_iter(certain.map(|it| &it.name));
     let names = |is_certain: bool| {
         let repeats = succeeded
             .clone()
-            .filter(|it| (it.condition == Condition::Always) == is_certain);
+            .filter(|it| certain.contains(&it.name) == is_certain);
         Some(words::names(repeats.map(|it| &*it.name))).filter(|it| !it.is_empty())
     };
     let mut text = match (names(true), names(false)) {
