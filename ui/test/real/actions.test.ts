@@ -142,7 +142,7 @@ test("rewind from a step", async () => {
   await page.goto(`${LIST}/settle-1`);
   await status(page, "Failed");
   await page.locator(".verdict").getByText("the bank is closed").first().waitFor();
-  await page.getByRole("button", { name: "Rewind" }).click();
+  await page.getByRole("button", { name: "Rewind…" }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Run again", { exact: true }).selectOption("From settle");
   await dialog.locator(".command code", { hasText: "--from=settle" }).waitFor();

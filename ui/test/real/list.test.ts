@@ -212,7 +212,7 @@ test("no batch job is offered below the rows of the previous filter", async () =
   await close();
 });
 
-test("a cause keeps its counted period in its own list, but not in that of the other causes", async () => {
+test("a problem lists its whole cause, and the list of the other causes has no period either", async () => {
   const { page, close } = await open("/");
   await page
     .locator(".problem", { hasText: "402 Payment Required" })
@@ -220,7 +220,7 @@ test("a cause keeps its counted period in its own list, but not in that of the o
     .click();
   await page.locator(".chip", { hasText: /cause .*402 Payment Required/ }).waitFor();
   const filter = page.getByLabel("Filter", { exact: true });
-  expect(await filter.inputValue()).toMatch(/^status:failed cause:\w+ root:true ended>\S+Z ended<\S+Z$/);
+  expect(await filter.inputValue()).toMatch(/^status:failed cause:\w+ root:true$/);
 
   await alter<Breakdown>(page, "hubs/default/breakdown?*", ({ causes }) => {
     for (const cause of causes) cause.q += " created>2020-01-01T00:00:00Z";
