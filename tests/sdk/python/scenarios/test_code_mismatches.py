@@ -9,6 +9,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
 from durabletask import task
 from durabletask.client import OrchestrationStatus
@@ -473,7 +474,16 @@ def test_work_beyond_the_memory_for_holds_does_not_fail_and_resumes(tmp_path: Pa
     try:
         with closing(Hub(server.address)) as hub:
             shop = Shop(server, hub)
-            orders = [hub.start("order") for _ in range(count)]
+
+            def start() -> str | None:
+                # With so little memory, a burst of starts is rejected until the waiting work has been written to disk.
+                try:
+                    return hub.start("order")
+                except grpc.RpcError as error:
+                    assert error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED, error
+                    return None
+
+            orders = [eventually(start, every=0.1, what="an accepted start") for _ in range(count)]
             bad = shop.deploy("no orchestrator")
             eventually(lambda: server.metric("work_items_returned_total") >= count, within=60, every=0.1, what="refusals")
             assert 0 < server.metric("work_items_held") < count
