@@ -300,12 +300,19 @@ def test_mistakes_say_what_is_wrong(stage: Stage, tmp_path: Path):
             assert done.returncode == code and said in done.stderr, (options, done.stderr)
 
 
-def test_the_commands_of_the_manual_work(stage: Stage, tmp_path: Path):
+def test_the_commands_of_the_manual_work(tmp_path: Path, tmp_path_factory: pytest.TempPathFactory):
     blocks = blocks_of((ROOT / "docs/develop/replay.md").read_text())
     lines = [line for block in blocks if block.kind == "sh" for line in block.body.splitlines()]
-    assert len(lines) == 3
+    assert len(lines) == 4
     shutil.copy(WORKERS / "worker.py", tmp_path)
-    environment = {**os.environ, "PLAN": json.dumps(OLD), "LONGHAUL_ENDPOINT": f"http://{stage.server.address}"}
     ours = {"longhaul": binary(), "python": sys.executable, "orders": "default"}
-    for line in lines:
-        subprocess.run([ours.get(it, it) for it in shlex.split(line, comments=True)], cwd=tmp_path, env=environment, check=True)
+    with staged(tmp_path_factory.mktemp("manual")) as stage:
+        with stage.deployed(PYTHON, {"Order": "act:Reserve throw"}):
+            stage.start("Order", "failed")
+            assert stage.settle("failed") == "Failed"
+        with stage.deployed(PYTHON, OLD):
+            stage.start("Order", "open")
+            stage.settle("open")
+        environment = {**os.environ, "PLAN": json.dumps(OLD), "LONGHAUL_ENDPOINT": f"http://{stage.server.address}"}
+        for line in lines:
+            subprocess.run([ours.get(it, it) for it in shlex.split(line, comments=True)], cwd=tmp_path, env=environment, check=True)
