@@ -315,4 +315,5 @@ def test_the_commands_of_the_manual_work(tmp_path: Path, tmp_path_factory: pytes
             stage.settle("open")
         environment = {**os.environ, "PLAN": json.dumps(OLD), "LONGHAUL_ENDPOINT": f"http://{stage.server.address}"}
         for line in lines:
-            subprocess.run([ours.get(it, it) for it in shlex.split(line, comments=True)], cwd=tmp_path, env=environment, check=True)
+            command = [ours.get(it, it) for it in shlex.split(line, comments=True)]
+            subprocess.run(command, cwd=tmp_path, env=environment, check=True)
