@@ -17,7 +17,7 @@ use super::steps::{self, Step, StepOutcome};
 use crate::FeatureLevel;
 use crate::cause::Cause;
 use crate::command::Undo;
-use crate::history::read::{Stored, read};
+use crate::history::read::{ChildCreated, Stored, read};
 use crate::instance::{ResultKey, Status};
 use crate::rewind::{Obstacle, RewindOptions, Subject};
 
@@ -187,17 +187,9 @@ pub fn plan(
             Some((_, true)) if needs_link && !calls.is_linked(&child) => CallState::Unrecognised,
             Some((_, true)) => CallState::Failed,
         };
-        plan.children.push(PlannedChild {
-            task_id: child.id,
-            instance: child.instance,
-            name: child.name,
-            place: entry.place,
-            failure: repeat.failure,
-            condition: repeat.condition,
-            call,
-            reopen: options.reopen && !is_removed,
-            level,
-        });
+        let reopen = options.reopen && !is_removed;
+        plan.children
+            .push(planned_child(child, repeat, call, reopen, level));
     }
     Ok(plan)
 }
@@ -210,21 +202,34 @@ pub fn plan_restart(events: &[Bytes], level: FeatureLevel) -> RewindPlan {
     let mut plan = RewindPlan::default();
     for (entry, repeat) in repeats(entries.iter(), &steps) {
         match read(&events[entry.place]) {
-            Stored::ChildCreated(child) => plan.children.push(PlannedChild {
-                task_id: child.id,
-                instance: child.instance,
-                name: child.name,
-                place: entry.place,
-                failure: repeat.failure,
-                condition: repeat.condition,
-                call: CallState::Removed,
-                reopen: false,
-                level,
-            }),
+            Stored::ChildCreated(child) => {
+                let child = planned_child(child, repeat, CallState::Removed, false, level);
+                plan.children.push(child);
+            }
             _ => plan.repeats.push(repeat),
         }
     }
     plan
+}
+
+fn planned_child(
+    child: ChildCreated,
+    repeat: Repeat,
+    call: CallState,
+    reopen: bool,
+    level: FeatureLevel,
+) -> PlannedChild {
+    PlannedChild {
+        task_id: child.id,
+        instance: child.instance,
+        name: child.name,
+        place: repeat.place,
+        failure: repeat.failure,
+        condition: repeat.condition,
+        call,
+        reopen,
+        level,
+    }
 }
 
 /// Describes actions as ones that happen again if they are reached. Of the attempts of a step, only the first one is included.
