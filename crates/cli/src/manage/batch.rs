@@ -269,32 +269,28 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         dry_run: Some(true),
         confirm: None,
     };
-    if args.yes && request.instance_ids.is_some() {
-        let plan: BatchPlan = api.post(&path, &request).await?;
+    let is_asked = !args.yes || (session.answers.is_some() && !args.all && request.q.is_some());
+    let checked: Option<BatchPlan> = match args.yes {
+        true if is_asked || request.instance_ids.is_some() => {
+            Some(api.post(&path, &request).await?)
+        }
+        // The plan only supplies warnings, so the job starts without it.
+        true if args.op == Op::Rewind => api.post(&path, &request).await.ok(),
+        _ => None,
+    };
+    if let Some(plan) = checked {
         if let Some(missing) = not_found(&plan) {
             session.tell(missing);
         }
-    }
-    if args.yes && args.op == Op::Rewind {
-        // The plan only supplies warnings, so the job starts without it.
-        let plan: Option<BatchPlan> = api.post(&path, &request).await.ok();
-        if let Some(warnings) = plan.and_then(|it| rewind::batch_warnings(&it.rewinds?)) {
+        if let Some(warnings) = plan.rewinds.as_ref().and_then(rewind::batch_warnings) {
             session.tell(warnings);
         }
-    }
-    let is_asked = !args.yes || (session.answers.is_some() && !args.all && request.q.is_some());
-    if args.yes && is_asked {
         // `--yes` confirms the filter as the user has meant it, which the server may doubt.
-        let plan: BatchPlan = api.post(&path, &request).await?;
-        if let Some(warnings) = selection::warnings(&plan.terms) {
+        if let Some(warnings) = selection::warnings(&plan.terms).filter(|_| is_asked) {
             match plan.terms.iter().any(|term| term.warning.is_some()) {
                 true => {
-                    session
-                        .agree(
-                            warnings.replace("?\n", "? ").replace('\n', ". ").as_str(),
-                            output,
-                        )
-                        .await?
+                    let question = warnings.replace("?\n", "? ").replace('\n', ". ");
+                    session.agree(&question, output).await?;
                 }
                 false => session.tell(warnings),
             }
