@@ -183,7 +183,16 @@ class BackupNode(Node):
         until(is_reached, lambda: f"{name} after {rfc3339(at)} in {status()}, with the log\n{self.log_tail()}\n")
 
     def wait_finding(self, kind: str) -> dict[str, Any]:
-        return until(lambda: self.findings().get(kind), lambda: f"{kind} in {self.findings()}")
+        return self.wait_findings(kind)[kind]
+
+    def wait_findings(self, *kinds: str) -> dict[str, dict[str, Any]]:
+        """Returns the findings of the first health check that reports all of these kinds."""
+
+        def complete() -> dict[str, dict[str, Any]]:
+            findings = self.findings()
+            return findings if all(kind in findings for kind in kinds) else {}
+
+        return until(complete, lambda: f"{kinds} in {self.findings()}")
 
     def wait_healthy(self) -> None:
         self.ask("cluster", "wait", "--timeout", f"{TIMEOUT_S:.0f}s")

@@ -28,8 +28,9 @@ def test_a_node_that_uploads_elsewhere_or_not_at_all_is_named_and_stops_the_safe
         led_at = mark()
         rig.hub(first).start("any", instance_id=kind)
         assert "n3" in first.wait_finding(kind)["what"]
-        first.wait_finding("backup-behind")
-        assert first.wait_finding(kind)["severity"] == "warning"
+        # Both come from one health check, because the backup can briefly catch up after the restart.
+        findings = first.wait_findings(kind, "backup-behind")
+        assert findings[kind]["severity"] == "warning"
         assert seconds(first.status()["safeUntil"]) < led_at
         assert first.metric("longhaul_backup_safe_timestamp_seconds") < led_at
 
