@@ -216,6 +216,17 @@ pub fn decide(
     if answer.failure.is_some() && !whole || answer.results.is_empty() {
         return Verdict::Later(answer.failure);
     }
+    Verdict::Commit(Box::new(complete(context, answer, at, fresh)))
+}
+
+/// Returns the command that commits the operations for which an answer has results.
+#[must_use]
+pub fn complete(
+    context: &BatchContext,
+    answer: BatchAnswer,
+    at: Timestamp,
+    fresh: &mut dyn FnMut() -> ExecutionId,
+) -> CompleteBatch {
     let answers = context.operations.iter().zip(&answer.results);
     let answers = answers.map(|((request_id, waits), result)| match result {
         _ if !waits => Bytes::new(),
@@ -242,7 +253,7 @@ pub fn decide(
             Err(undeliverable) => dropped.push(undeliverable),
         }
     }
-    Verdict::Commit(Box::new(CompleteBatch {
+    CompleteBatch {
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Set(answer.state),
@@ -253,7 +264,7 @@ pub fn decide(
             failed,
             dropped: FailureCount::of(at, dropped),
         },
-    }))
+    }
 }
 
 /// Returns the command that gives up on a batch that no worker can run, or whose outcome cannot be committed: callers get

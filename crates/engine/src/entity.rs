@@ -27,6 +27,22 @@ use crate::key::InstanceKey;
 use crate::lists::{Map, Queue};
 use crate::query::EntityView;
 
+/// Name of the entities that store cron schedules. The partition's leader runs their operations, so no worker gets them.
+pub const CRON_ENTITY: &str = "longhaul.cron";
+
+/// The signal that answers [`CheckInstance`](crate::message::MessageBody::CheckInstance) if the instance has not ended. Its input
+/// is the instance ID.
+pub const INSTANCE_OPEN: &str = "instance-open";
+
+/// The same if the instance has ended or does not exist.
+pub const INSTANCE_ENDED: &str = "instance-ended";
+
+/// Returns whether the partition's leader runs the operations of this entity itself.
+#[must_use]
+pub fn is_built_in(id: &InstanceId) -> bool {
+    id.entity_name() == Some(CRON_ENTITY)
+}
+
 /// One entity. Its key's id is `@name@key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entity {

@@ -85,6 +85,12 @@ pub enum MessageBody {
         /// Whether the entity has yet to run it.
         is_pending: bool,
     },
+    /// Asks whether the target is an instance that has not ended. Needs [`longhaul_types::Feature::CronSchedules`].
+    CheckInstance {
+        /// The entity that gets the reply, as the signal [`INSTANCE_OPEN`](crate::entity::INSTANCE_OPEN) or
+        /// [`INSTANCE_ENDED`](crate::entity::INSTANCE_ENDED).
+        entity: InstanceId,
+    },
 }
 
 /// A call that had no result when its orchestration was rewound.

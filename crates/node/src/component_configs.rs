@@ -155,6 +155,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         history_bytes_max: config.limits.history_bytes.0,
         pending_events_max: count(config.limits.pending_events),
         early_turns: config.work_items.early_turns,
+        start_trace_percent: config.telemetry.start_trace_percent,
         park_after: config.work_items.park_after,
         park_retry: config.work_items.park_retry,
         patience: longhaul_dispatch::Patience {

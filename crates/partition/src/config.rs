@@ -59,6 +59,8 @@ pub struct Config {
     /// Number of completions in a row that report that a worker could not run a batch of an entity's operations, after
     /// which the operations fail.
     pub batch_failures_max: u32,
+    /// Percentage of the runs of cron schedules that start a sampled trace. With 0, they start no trace.
+    pub start_trace_percent: u32,
     /// Maximum number of events in a history. An orchestration whose history would have more fails.
     pub history_events_max: u64,
     /// Maximum size of a history in bytes. An orchestration whose history would be larger fails.
@@ -132,6 +134,7 @@ impl Default for Config {
             activity_lease_max: Duration::ZERO,
             entity_lease_max: Duration::ZERO,
             batch_failures_max: 3,
+            start_trace_percent: 0,
             history_events_max: limits::HISTORY_EVENTS_DEFAULT,
             history_bytes_max: limits::HISTORY_BYTES_DEFAULT,
             pending_events_max: limits::PENDING_EVENTS_DEFAULT,

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use longhaul_dispatch::HostedPartition as _;
 use longhaul_engine::{Command, Tables as _};
 use longhaul_replication::Leadership;
@@ -17,7 +17,7 @@ use crate::core::Shared;
 use crate::leader::{Leader, Notifications};
 use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
-use crate::{attention, proposer, split, task_queues};
+use crate::{attention, built_in, proposer, split, task_queues};
 
 /// Maximum number of durable timers in one command.
 const TIMERS_PER_COMMAND_MAX: usize = 256;
@@ -233,9 +233,16 @@ async fn run_timers(partition: Partition) {
             let level = *shared.allowed_level.lock();
             let due = leader.take_due(tables, now, TIMERS_PER_COMMAND_MAX, level, notifications)?;
             notifications.timers = false;
-            Ok((due.commands(), leader.idle(now)))
+            Ok((due, leader.idle(now)))
         });
-        let (commands, idle) = due.unwrap_or_default();
+        let (mut due, idle) = due.unwrap_or_default();
+        let batches = std::mem::take(&mut due.batches);
+        let mut commands = due.commands();
+        for batch in batches {
+            commands.push(built_in::run(shared, &batch));
+            // Catching up after a long outage takes a while.
+            tokio::task::consume_budget().await;
+        }
         if commands.is_empty() {
             let sleep = idle.map_or(SLEEP_MAX, |idle| idle.min(SLEEP_MAX));
             tokio::select! {
@@ -244,21 +251,31 @@ async fn run_timers(partition: Partition) {
             }
             continue;
         }
-        for (command, alarms) in commands {
-            let Err(error) = partition.submit(command).await else {
-                let now = shared.now().at;
-                shared.with_leader(|leader, _, _| {
-                    leader.fired(&alarms, now);
-                    Ok(())
-                });
-                continue;
-            };
-            tracing::debug!(partition = %shared.id, %error, "could not propose due timers; retrying in 100 ms");
+        let (commands, alarms): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
+        let outcomes = join_all(commands.into_iter().map(|it| partition.submit(it))).await;
+        let (mut fired, mut failed) = (Vec::new(), Vec::new());
+        for (outcome, alarms) in outcomes.into_iter().zip(alarms) {
+            match outcome {
+                Ok(_) => fired.extend(alarms),
+                Err(error) => {
+                    tracing::debug!(partition = %shared.id, %error, "could not propose due timers; retrying in 100 ms");
+                    failed.extend(alarms);
+                }
+            }
+        }
+        if !fired.is_empty() {
+            let now = shared.now().at;
+            shared.with_leader(|leader, _, _| {
+                leader.fired(&fired, now);
+                Ok(())
+            });
+        }
+        if !failed.is_empty() {
             tokio::time::sleep(TIMERS_PAUSE).await;
             // The engine ignores timers that have fired already. Timers that are not due because the clock was set back
             // are armed again.
             shared.with_leader(|leader, _, notifications| {
-                for alarm in alarms {
+                for alarm in failed {
                     leader.arm_again(alarm, notifications);
                 }
                 Ok(())

@@ -13,7 +13,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use longhaul_dispatch::{Class, CommandTarget, Dispatcher, HeldItems, Item, Offer, WorkKind};
+use longhaul_engine::batch::{Batch, take_batch};
 use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
+use longhaul_engine::entity::is_built_in;
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
     Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, ReadBudget, Reply,
@@ -104,10 +106,12 @@ pub(crate) struct Due {
     pub(crate) operations: Vec<DueOperation>,
     pub(crate) expired: Vec<InstanceKey>,
     pub(crate) terminating: Vec<InstanceKey>,
+    /// Batches of built-in entities, which still have to be run.
+    pub(crate) batches: Vec<Batch>,
 }
 
 impl Due {
-    /// Returns the commands that carry them out, each with the alarms to arm again if it fails.
+    /// Returns the commands that carry them out, except for the batches. Each comes with the alarms to arm again if it fails.
     pub(crate) fn commands(self) -> Vec<(Command, Vec<Alarm>)> {
         let mut commands = Vec::new();
         if !self.timers.is_empty() {
@@ -239,6 +243,9 @@ impl Leader {
             Effect::OperationsFailed { key, failures } => {
                 self.dispatcher.recorder.operations_failed(&key, &failures);
             }
+            Effect::BatchReady { ref key } if is_built_in(&key.id) => {
+                self.run_alarm(tables, effect, notifications)?
+            }
             Effect::BatchReady { key } => {
                 let class = Class::of_entity(&key);
                 self.dispatcher.offer(Item::Batch(key), class);
@@ -296,6 +303,10 @@ impl Leader {
                 (due, Alarm::Release(DueOperation { key, seq }))
             }
             Effect::ExpiryArmed { key, at } => (at, Alarm::Expire(key)),
+            Effect::BatchReady { key } => {
+                let batch = tables.entity(&key)?.map_or(0, |it| it.batches);
+                (Timestamp::EPOCH, Alarm::Run(key, batch))
+            }
             _ => return Ok(()),
         };
         self.arm(at, alarm, notifications);
@@ -462,7 +473,10 @@ impl Leader {
                     Alarm::Terminate(key) if level.has(Feature::TerminationWithoutWorker) => {
                         due.terminating.push(key)
                     }
-                    alarm @ Alarm::Terminate(_) => {
+                    Alarm::Run(key, _) if level.has(Feature::CronSchedules) => {
+                        due.batches.extend(take_batch(tables, &key)?)
+                    }
+                    alarm @ (Alarm::Terminate(_) | Alarm::Run(..)) => {
                         self.arm(now.real() + UPGRADE_POLL, alarm, notifications)
                     }
                     Alarm::Start(key) => self.reconsider(tables, &key, now, notifications)?,

@@ -14,6 +14,7 @@
 mod attention;
 mod backup;
 mod blobs;
+mod built_in;
 mod calls;
 mod checkpoint;
 mod clock;

@@ -44,6 +44,8 @@ pub(crate) enum Alarm {
     Expire(InstanceKey),
     /// The server ends an instance whose termination no worker has processed.
     Terminate(InstanceKey),
+    /// The leader runs the batch with this number of a built-in entity.
+    Run(InstanceKey, u64),
 }
 
 impl Alarm {
@@ -55,6 +57,7 @@ impl Alarm {
             Self::Release(operation) => (AlarmKind::Release, operation.seq),
             Self::Expire(_) => (AlarmKind::Expire, 0),
             Self::Terminate(_) => (AlarmKind::Terminate, 0),
+            Self::Run(_, batch) => (AlarmKind::Run, *batch),
         };
         let key = self.key().clone();
         Row {
@@ -72,7 +75,8 @@ impl Alarm {
             | Self::Release(DueOperation { key, .. })
             | Self::Start(key)
             | Self::Expire(key)
-            | Self::Terminate(key) => key,
+            | Self::Terminate(key)
+            | Self::Run(key, _) => key,
         }
     }
 }

@@ -189,6 +189,8 @@ features! {
         "An external event that only changes the custom status is reported as [`ignored-event`](../operate/attention.md#reasons).";
     SearchIndex: 8, Catalog, "index instances by name and tag",
         "Searches by name or tag scan all instances.";
+    CronSchedules: 8, Catalog, "run cron schedules",
+        "You cannot create [cron schedules](../develop/schedules.md).";
     CodeMismatchHolds: 8, Catalog, "hold work on a code mismatch",
         "A code mismatch fails its work, even with `hubs.on_code_mismatch = \"hold\"`. `hub set --on-code-mismatch` and `retry \
          --no-hold` are unavailable.";

@@ -17,16 +17,19 @@ pub enum AlarmKind {
     Expire = 3,
     /// A termination waits for a worker. Its time only orders the rows: a leader that finds it gives the workers their whole time.
     Terminate = 4,
+    /// A [built-in entity](longhaul_engine::entity::is_built_in) has a batch for the leader to run. It is due at once.
+    Run = 5,
 }
 
 impl AlarmKind {
     /// All kinds, in the order of their numbers.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Fire,
         Self::Start,
         Self::Release,
         Self::Expire,
         Self::Terminate,
+        Self::Run,
     ];
 }
 
@@ -40,7 +43,7 @@ pub struct Alarm {
     pub key: InstanceKey,
     /// Its kind.
     pub kind: AlarmKind,
-    /// Number of the timer or the operation; 0 for other kinds.
+    /// Number of the timer, the operation or the batch; 0 for other kinds.
     pub number: u64,
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_engine::dispatch::turn_ready;
+use longhaul_engine::entity::is_built_in;
 use longhaul_engine::history::progress::shows_setback;
 use longhaul_engine::history::read::{activity_tags, parent_name, time_of};
 use longhaul_engine::instance::Activity;
@@ -264,7 +265,10 @@ fn selects_alike(one: &Instance, other: &Instance) -> bool {
 
 fn of_entity<'a>(key: &'a InstanceKey, entity: &Entity, other: Option<&Entity>) -> Vec<Entry<'a>> {
     let mut entries = Vec::new();
-    if entity.batch_ready() {
+    if entity.batch_ready() && is_built_in(&key.id) {
+        let run = alarm(key, AlarmKind::Run, Timestamp::EPOCH, entity.batches);
+        entries.push(Entry::Alarm(run));
+    } else if entity.batch_ready() {
         let name = key.id.entity_name().unwrap_or_default().into();
         let kind = ClassKind::Work(WorkKind::Entity);
         entries.push(Entry::Class(ClassEntry::new(

@@ -5,6 +5,8 @@ use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
 use super::context::Context;
 use super::{create, entity, locks, purge, rewind, terminate};
 use crate::effects::Reply;
+use crate::entity::{INSTANCE_ENDED, INSTANCE_OPEN, Operation};
+use crate::history::entity_event::{self, OperationText};
 use crate::history::{event, failure};
 use crate::instance::{Child, InboxKind, ParentLink};
 use crate::key::InstanceKey;
@@ -73,6 +75,7 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
         MessageBody::CallChecked { call, is_pending } => {
             rewind::calls::checked(context, &target, *call, is_pending)
         }
+        MessageBody::CheckInstance { entity } => check_instance(context, &target, entity),
         MessageBody::Event(event) => context
             .push_from_client(&target, InboxKind::Other, event)
             .map(drop),
@@ -176,6 +179,39 @@ fn start_detached(
         }
         None => create::insert(context, key, creation),
     }
+}
+
+/// Signals to an entity whether an instance is still open.
+fn check_instance(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    entity: InstanceId,
+) -> Result<(), TableFault> {
+    let instance = context.tables.instance(key)?;
+    let is_open = instance.is_some_and(|it| !it.status.is_terminal());
+    let text = OperationText {
+        request_id: "",
+        operation: if is_open {
+            INSTANCE_OPEN
+        } else {
+            INSTANCE_ENDED
+        },
+        scheduled: None,
+        input: Some(key.id.as_str().as_bytes()),
+        target: entity.as_str(),
+    };
+    let operation = Operation {
+        caller: None,
+        request_id: text.request_id.into(),
+        event: entity_event::operation_signaled(event::INBOUND, context.real, text),
+    };
+    let body = MessageBody::Operation {
+        operation,
+        sender: None,
+        due: None,
+    };
+    context.send(InstanceKey::new(key.hub, entity), body);
+    Ok(())
 }
 
 fn child_ended(

@@ -257,6 +257,12 @@ pub(crate) fn operation_name(event: &[u8]) -> String {
     text(content(event, kind_of(event)).unwrap_or_default(), 2)
 }
 
+/// Returns the input of an entity's signal or call.
+#[must_use]
+pub fn operation_input(event: &[u8]) -> Option<&[u8]> {
+    wrapped(body_of(event)?, 4)
+}
+
 fn read_event(event: &Bytes) -> Option<Stored> {
     let (mut id, mut at, mut kind, mut body) = (0, None, 0, &[][..]);
     for field in fields(event) {

@@ -12,7 +12,7 @@ use longhaul_engine::entity::Scheduled;
 use longhaul_engine::instance::Timer;
 use longhaul_engine::lists::map;
 use longhaul_engine::outstanding::termination_effect;
-use longhaul_engine::{Effect, InstanceKey, Now, ReadBudget, TableFault, Tables, dispatch};
+use longhaul_engine::{Effect, Entity, InstanceKey, Now, ReadBudget, TableFault, Tables, dispatch};
 use longhaul_storage::INDEX_SLICE_ROWS;
 use longhaul_types::Timestamp;
 use longhaul_waiting::{Alarm as Row, AlarmChange, AlarmKind};
@@ -264,6 +264,10 @@ pub(super) fn stored_alarm(
         AlarmKind::Release => {
             let due = map::get::<Scheduled>(tables, &key, seq)?.map(|it| it.due);
             due.map(|due| Effect::OperationArmed { key, seq, due })
+        }
+        AlarmKind::Run => {
+            let is_ready = tables.entity(&key)?.is_some_and(Entity::batch_ready);
+            is_ready.then_some(Effect::BatchReady { key })
         }
         AlarmKind::Expire => {
             let entity = tables.entity(&key)?.filter(|it| it.is_empty());

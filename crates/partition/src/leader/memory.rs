@@ -68,13 +68,14 @@ fn instance_needs(instance: &Instance, at: Timestamp, alarm: &Alarm) -> bool {
     match alarm {
         Alarm::Fire(timer, _) => timer.execution == instance.execution,
         Alarm::Start(_) => instance.scheduled_start == Some(at),
-        Alarm::Terminate(_) | Alarm::Release(_) | Alarm::Expire(_) => true,
+        Alarm::Terminate(_) | Alarm::Release(_) | Alarm::Expire(_) | Alarm::Run(..) => true,
     }
 }
 
 fn entity_needs(entity: &Entity, at: Timestamp, alarm: &Alarm) -> bool {
     match alarm {
         Alarm::Release(_) => !entity.scheduled.is_empty(),
+        Alarm::Run(_, batch) => *batch == entity.batches,
         // An expiry that moves is armed again. One before 1970 has failed, and is being repeated.
         Alarm::Expire(_) => at < Timestamp::EPOCH || entity.expires_at().is_some_and(|it| it <= at),
         Alarm::Fire(..) | Alarm::Start(_) | Alarm::Terminate(_) => true,

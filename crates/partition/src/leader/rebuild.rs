@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use longhaul_dispatch::{Activities, Dispatcher, Item, WorkKind};
+use longhaul_engine::entity::is_built_in;
 use longhaul_engine::{
     Effect, InstanceKey, Now, ReadBudget, TableFault, Tables, outstanding, outstanding_messages,
     outstanding_of,
@@ -108,7 +109,9 @@ impl Leader {
         for effect in page.effects {
             match effect {
                 Effect::TurnReady { key, .. } => self.offer_stored(tables, Item::Turn(key), now)?,
-                Effect::BatchReady { key } => self.offer_stored(tables, Item::Batch(key), now)?,
+                Effect::BatchReady { key } if !is_built_in(&key.id) => {
+                    self.offer_stored(tables, Item::Batch(key), now)?
+                }
                 Effect::ActivityReady { key, seq, .. } => {
                     self.offer_stored(tables, Item::Activity(key, seq), now)?
                 }

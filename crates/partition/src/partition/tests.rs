@@ -2,6 +2,7 @@
 
 mod backlog;
 mod clocks;
+mod cron;
 mod early_turns;
 mod entity_batches;
 mod large_records;

@@ -228,7 +228,10 @@ fn message_weight(message: &Message) -> usize {
         MessageBody::CheckCall(call) | MessageBody::CallChecked { call, .. } => {
             call.operation.event.len()
         }
-        MessageBody::Lock(_) | MessageBody::Unlock { .. } | MessageBody::LockGranted(_) => 0,
+        MessageBody::Lock(_)
+        | MessageBody::Unlock { .. }
+        | MessageBody::LockGranted(_)
+        | MessageBody::CheckInstance { .. } => 0,
     };
     REST + payload
 }

@@ -95,6 +95,7 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
             encoded_event: event.clone(),
         }),
         MessageBody::LockGranted(section) => Body::LockGranted(entity::section_to_wire(section)),
+        MessageBody::CheckInstance { entity } => Body::CheckInstance(instance_id_to_wire(entity)),
         MessageBody::CheckCall(call) => Body::CheckCall(call_to_wire(call)),
         MessageBody::CallChecked { call, is_pending } => Body::CallChecked(m::CallChecked {
             call: Some(call_to_wire(call)),
@@ -142,6 +143,9 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
             event: answer.encoded_event,
         },
         Body::LockGranted(section) => MessageBody::LockGranted(entity::section(section)?),
+        Body::CheckInstance(entity) => MessageBody::CheckInstance {
+            entity: instance_id(&entity)?,
+        },
         Body::CheckCall(checked) => MessageBody::CheckCall(call(checked)?),
         Body::CallChecked(reply) => MessageBody::CallChecked {
             call: call(required(reply.call, "call")?)?,

@@ -593,6 +593,12 @@ pub(crate) fn messages() -> Vec<(&'static str, Message)> {
                 ..rewind_child(Undo::UnhandledFailures)
             })),
         ),
+        (
+            "message-check-instance",
+            MessageBody::CheckInstance {
+                entity: longhaul_types::InstanceId::trusted("@longhaul.cron@nightly"),
+            },
+        ),
         ("message-check-call", MessageBody::CheckCall(checked_call())),
         (
             "message-call-checked",

@@ -469,6 +469,7 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         (any_execution(), any_bytes())
             .prop_map(|(execution, event)| MessageBody::Answer { execution, event }),
         any_section().prop_map(MessageBody::LockGranted),
+        any_instance_key().prop_map(|key| MessageBody::CheckInstance { entity: key.id }),
         (any_checked_call(), any::<Option<bool>>()).prop_map(|(call, reply)| match reply {
             None => MessageBody::CheckCall(call),
             Some(is_pending) => MessageBody::CallChecked { call, is_pending },

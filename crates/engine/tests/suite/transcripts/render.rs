@@ -141,6 +141,7 @@ pub(crate) fn message(message: &Message) -> String {
             format!("answer to {execution}: {}", event_text(&decode(event)))
         }
         MessageBody::LockGranted(section) => format!("granted {}", self::section(section)),
+        MessageBody::CheckInstance { entity } => format!("check for {entity}"),
         MessageBody::CheckCall(call) => format!("check {}", operation(&call.operation)),
         MessageBody::CallChecked { call, is_pending } => {
             let state = if *is_pending {

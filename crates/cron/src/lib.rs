@@ -1,0 +1,20 @@
+//! Cron schedules, which the server runs without a worker.
+//!
+//! Each schedule is an entity whose operations the partition leader runs with [`run`]. Like a worker, the leader decides first and
+//! then commits the new state together with its messages. Replicas therefore never evaluate an expression, and need not agree on
+//! time zone rules. The schedule wakes itself with a scheduled signal.
+
+mod expression;
+mod operations;
+mod request;
+mod schedule;
+mod second;
+mod settings;
+
+pub use expression::Expression;
+pub use longhaul_engine::entity::CRON_ENTITY;
+pub use operations::run;
+pub use request::{Request, entity_id, run_id};
+pub use schedule::{Gap, GapReason, Schedule};
+pub use second::Second;
+pub use settings::{Changes, Invalid, Overlap, Settings};

@@ -1,0 +1,74 @@
+//! The operations that clients send to a schedule, and the IDs that belong to it.
+
+use longhaul_types::InstanceId;
+
+use crate::{CRON_ENTITY, Changes, Second};
+
+/// A client's operation on a schedule. A rejected one is recorded as a failure of the entity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Creates the schedule, with the default settings where none are given.
+    Create(Changes),
+    /// Changes some settings.
+    Update(Changes),
+    /// Stops starting runs. Times that pass during the pause are not caught up.
+    Pause,
+    /// Continues with the next due time.
+    Resume,
+    /// Deletes the schedule. Its runs continue.
+    Delete,
+    /// Counts an instance that was started manually as a run, so that the overlap policy covers it.
+    Watch(String),
+}
+
+impl Request {
+    /// Returns the name and the input of the entity operation. Queued operations are stored, so these are part of the data format.
+    #[must_use]
+    pub fn signal(&self) -> (&'static str, Option<String>) {
+        let json = |changes| serde_json::to_string(changes).expect("keys are strings");
+        match self {
+            Self::Create(changes) => ("create", Some(json(changes))),
+            Self::Update(changes) => ("update", Some(json(changes))),
+            Self::Pause => ("pause", None),
+            Self::Resume => ("resume", None),
+            Self::Delete => ("delete", None),
+            Self::Watch(instance) => ("watch", Some(instance.clone())),
+        }
+    }
+
+    /// Reverses [`Request::signal`].
+    pub(crate) fn parse(name: &str, input: &str) -> Result<Self, String> {
+        let changes = || {
+            serde_json::from_str(input)
+                .map_err(|error| format!("the settings are invalid: {error}"))
+        };
+        Ok(match name {
+            "create" => Self::Create(changes()?),
+            "update" => Self::Update(changes()?),
+            "pause" => Self::Pause,
+            "resume" => Self::Resume,
+            "delete" => Self::Delete,
+            "watch" => {
+                InstanceId::parse(input).map_err(|invalid| invalid.to_string())?;
+                Self::Watch(input.to_owned())
+            }
+            _ => {
+                return Err(format!(
+                    "the entity name {CRON_ENTITY} is reserved for cron schedules, which have no operation {name:?}"
+                ));
+            }
+        })
+    }
+}
+
+/// Returns the ID of the entity that stores a schedule.
+#[must_use]
+pub fn entity_id(schedule: &str) -> InstanceId {
+    InstanceId::trusted(format!("@{CRON_ENTITY}@{schedule}"))
+}
+
+/// Returns the instance ID of the run that is due at this time, such as `nightly-2027-01-04T05:00:00Z`.
+#[must_use]
+pub fn run_id(schedule: &str, due: Second) -> String {
+    format!("{schedule}-{due}")
+}

@@ -1,0 +1,288 @@
+//! The state of a schedule, and the rules that decide which of its due times start a run.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Changes, Expression, Invalid, Overlap, Second, Settings, run_id};
+
+/// Maximum number of runs that start after one outage.
+const CATCH_UP_RUNS_MAX: usize = 100;
+
+/// Maximum number of due times that are counted after one outage.
+const COUNTED_MAX: usize = 1_000;
+
+/// Number of runs, and of gaps, that a schedule remembers.
+const REMEMBERED_MAX: usize = 10;
+
+/// A schedule that is further ahead than this has seen a wrong clock.
+const AHEAD_SECONDS_MAX: i64 = 3_600;
+
+/// The state of a schedule's entity. It is stored as JSON, so the field names are part of the data format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Schedule {
+    /// ID of the schedule.
+    pub id: String,
+    /// Its settings.
+    pub settings: Settings,
+    /// Whether it is paused.
+    pub paused: bool,
+    /// When it was created.
+    pub created_at: Second,
+    /// When it was last updated, paused or resumed.
+    pub modified_at: Second,
+    /// The next due time; `None` while it is paused, and after its end.
+    pub next_run_at: Option<Second>,
+    /// The due times of the most recent runs, latest first. [`run_id`] returns their instance IDs.
+    pub runs: VecDeque<Second>,
+    /// The most recent ranges of due times without a run, latest first.
+    pub gaps: VecDeque<Gap>,
+    /// Number of due times that started a run.
+    pub started: u64,
+    /// Number of due times that were skipped because of an overlap or a pause.
+    pub skipped: u64,
+    /// Number of due times that were missed because of an outage. One outage adds at most 1,000.
+    pub missed: u64,
+    /// A due time that waits until the earlier runs have reported whether they are still in progress.
+    pub pending: Option<Second>,
+    /// All due times up to this one have been handled.
+    handled_until: Second,
+    /// Instance IDs of the most recent runs that may be in progress.
+    open_runs: VecDeque<String>,
+    /// The time of the earliest wake-up signal that is known to be scheduled.
+    wake_at: Option<Second>,
+}
+
+/// Consecutive due times that started no run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Gap {
+    /// The first due time.
+    pub from: Second,
+    /// The last due time.
+    pub to: Second,
+    /// Number of due times.
+    pub count: u64,
+    /// Why they started no run.
+    pub reason: GapReason,
+}
+
+/// The reason why a due time started no run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum GapReason {
+    /// The run with this instance ID was still in progress.
+    Overlap(String),
+    /// The server could not start the run in time, and it was not caught up.
+    Outage,
+    /// The schedule was paused just before the run could start.
+    Paused,
+}
+
+/// A message that a schedule sends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    /// Start the run with this instance ID.
+    Start(String),
+    /// Ask whether the run with this instance ID is in progress.
+    Check(String),
+}
+
+impl Schedule {
+    /// Reads the state of a schedule's entity. Returns `None` if it is something else.
+    #[must_use]
+    pub fn parse(state: &[u8]) -> Option<Self> {
+        serde_json::from_slice(state).ok()
+    }
+
+    /// Returns the next due times, up to `count`.
+    #[must_use]
+    pub fn upcoming(&self, count: usize) -> Vec<Second> {
+        let Some(expression) = self.settings.expression().ok().filter(|_| !self.paused) else {
+            return Vec::new();
+        };
+        let times = self.settings.due_after(&expression, self.handled_until);
+        times.take(count).collect()
+    }
+
+    /// Returns whether a clock that was far ahead has moved the schedule into the future. It then starts no run until that time,
+    /// unless it is updated, or paused and resumed.
+    #[must_use]
+    pub fn is_ahead(&self, now: Second) -> bool {
+        self.handled_until > now.plus(AHEAD_SECONDS_MAX)
+    }
+
+    pub(crate) fn new(id: &str, changes: Changes, now: Second) -> Result<Self, Invalid> {
+        let mut schedule = Self {
+            id: id.to_owned(),
+            settings: Settings::default(),
+            paused: false,
+            created_at: now,
+            modified_at: now,
+            next_run_at: None,
+            runs: VecDeque::new(),
+            gaps: VecDeque::new(),
+            started: 0,
+            skipped: 0,
+            missed: 0,
+            pending: None,
+            handled_until: now,
+            open_runs: VecDeque::new(),
+            wake_at: None,
+        };
+        schedule.update(changes, now)?;
+        Ok(schedule)
+    }
+
+    /// Changes the settings. They apply to the due times after `now`.
+    pub(crate) fn update(&mut self, changes: Changes, now: Second) -> Result<(), Invalid> {
+        let settings = self.settings.clone().with(changes);
+        settings.validate(now)?;
+        self.settings = settings;
+        self.continue_from(now);
+        Ok(())
+    }
+
+    pub(crate) fn set_paused(&mut self, paused: bool, now: Second) {
+        if let Some(due) = self.pending.take_if(|_| paused) {
+            self.record_gap(due, due, 1, GapReason::Paused);
+        }
+        self.paused = paused;
+        self.continue_from(now);
+    }
+
+    fn continue_from(&mut self, now: Second) {
+        if self.handled_until < now || self.is_ahead(now) {
+            self.handled_until = now;
+        }
+        self.modified_at = now;
+        // If that signal is still on its way, a second one does no harm.
+        self.wake_at.take_if(|it| *it <= now);
+        self.next_run_at = self.upcoming(1).pop();
+    }
+
+    /// Handles the due times up to `now`.
+    pub(crate) fn advance(&mut self, now: Second) -> Vec<Action> {
+        let Some(first) = self.next_run_at.filter(|it| *it <= now) else {
+            return Vec::new();
+        };
+        let Ok(expression) = self.settings.expression() else {
+            return Vec::new();
+        };
+        let runs = self.take_due(&expression, first, now);
+        if self.settings.overlap == Overlap::Allow || self.open_runs.is_empty() {
+            return runs.into_iter().map(|due| self.start(due)).collect();
+        }
+        self.pending = runs.last().copied();
+        let checked = self.open_runs.iter().filter(|_| self.pending.is_some());
+        checked.cloned().map(Action::Check).collect()
+    }
+
+    /// Returns the due times up to `now` that may still start, earliest first, and records the others as missed.
+    fn take_due(&mut self, expression: &Expression, first: Second, now: Second) -> Vec<Second> {
+        let first = self.pending.unwrap_or(first);
+        let times = self
+            .settings
+            .due_between(expression, self.handled_until, now);
+        let mut runs = Vec::from_iter(times.chain(self.pending.take()).take(COUNTED_MAX));
+        let runs_max = match self.settings.overlap {
+            Overlap::Skip => 1,
+            Overlap::Allow => CATCH_UP_RUNS_MAX,
+        };
+        let in_time = runs.iter().take_while(|due| !self.is_too_late(**due, now));
+        let missed = runs.split_off(in_time.take(runs_max).count());
+        if let Some(&last) = missed.first() {
+            self.record_gap(
+                first.min(last),
+                last,
+                missed.len() as u64,
+                GapReason::Outage,
+            );
+        }
+        self.handled_until = now;
+        self.next_run_at = self.settings.due_after(expression, now).next();
+        runs.reverse();
+        runs
+    }
+
+    fn is_too_late(&self, due: Second, now: Second) -> bool {
+        due.plus(self.settings.catch_up_seconds.into()) < now
+    }
+
+    /// Handles a run's reply to [`Action::Check`].
+    pub(crate) fn checked(&mut self, run: &str, is_open: bool, now: Second) -> Option<Action> {
+        if !is_open {
+            self.open_runs.retain(|it| it != run);
+        }
+        let may_start = self.open_runs.is_empty() || self.settings.overlap == Overlap::Allow;
+        let is_blocked = self.open_runs.iter().any(|it| it == run);
+        let due = self.pending.take_if(|_| may_start || is_blocked)?;
+        let reason = if !may_start {
+            GapReason::Overlap(run.to_owned())
+        } else if self.is_too_late(due, now) {
+            GapReason::Outage
+        } else {
+            return Some(self.start(due));
+        };
+        self.record_gap(due, due, 1, reason);
+        None
+    }
+
+    /// Includes an instance in later overlap checks. A pending due time needs its reply, too.
+    pub(crate) fn watch(&mut self, run: String) -> Option<Action> {
+        if !self.open_runs.contains(&run) {
+            remember(&mut self.open_runs, run.clone());
+        }
+        self.pending.map(|_| Action::Check(run))
+    }
+
+    fn start(&mut self, due: Second) -> Action {
+        let run = run_id(&self.id, due);
+        self.started += 1;
+        remember(&mut self.runs, due);
+        remember(&mut self.open_runs, run.clone());
+        Action::Start(run)
+    }
+
+    fn record_gap(&mut self, from: Second, to: Second, count: u64, reason: GapReason) {
+        match reason {
+            GapReason::Outage => self.missed += count,
+            GapReason::Overlap(_) | GapReason::Paused => self.skipped += count,
+        }
+        let last_run = self.runs.front().copied();
+        let continues = |gap: &&mut Gap| gap.reason == reason && last_run < Some(gap.to);
+        match self.gaps.front_mut().filter(continues) {
+            Some(gap) => (gap.to, gap.count) = (to, gap.count + count),
+            None => remember(
+                &mut self.gaps,
+                Gap {
+                    from,
+                    to,
+                    count,
+                    reason,
+                },
+            ),
+        }
+    }
+
+    /// Notes that the wake-up signal for this time has arrived.
+    pub(crate) fn woken(&mut self, time: Second) {
+        self.wake_at.take_if(|it| *it == time);
+    }
+
+    /// Returns the time for which a wake-up signal must be scheduled; `None` if an earlier one is scheduled, or none is needed.
+    pub(crate) fn take_wake_up(&mut self) -> Option<Second> {
+        let next = self.next_run_at?;
+        if self.wake_at.is_some_and(|it| it <= next) {
+            return None;
+        }
+        self.wake_at = Some(next);
+        self.wake_at
+    }
+}
+
+fn remember<T>(recent: &mut VecDeque<T>, value: T) {
+    recent.push_front(value);
+    recent.truncate(REMEMBERED_MAX);
+}
