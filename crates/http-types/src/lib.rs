@@ -93,7 +93,11 @@ pub use rewinds::{
     BatchRewindWarning, BatchRewinds, BatchRewoundStep, RewindChoice, RewindCondition, RewindPlan,
     RewindWarning, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage, RewoundOutcome,
 };
-pub use schedules::{Schedule, ScheduleActions, ScheduleRequest, ScheduleStatus};
+pub use schedules::{
+    CronPreview, CronSchedule, Schedule, ScheduleActions, ScheduleChange, ScheduleGap,
+    ScheduleOperation, ScheduleOutcome, ScheduleOverlap, ScheduleProblem, ScheduleProblemKind,
+    ScheduleRequest, ScheduleSetting, ScheduleStatus,
+};
 pub use shell::{command_for, shell_word};
 pub use steps::{
     Attempt, DISPLAY_NAME_TAG, EntityRetryRequest, FailedStep, Retried, RetryRequest, RunStep,
