@@ -187,6 +187,7 @@ fn stream(node: NodeId, draining: bool, view: StreamView) -> wire::WorkerStream 
         filters: view.spec.filters.map(filters),
         draining: draining || view.draining,
         credential_expired: !draining && view.expired,
+        runs_schedules: Some(view.spec.capabilities.extensions.schedules),
         unresponsive: view.unresponsive,
         unread_ms: view.unread_for.map(super::view::milliseconds),
     }

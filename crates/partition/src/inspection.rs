@@ -11,6 +11,7 @@ use longhaul_dispatch::{
     Backlog, BlockedWork, Class, DispatchStats, Dispatcher, ItemLocation, ItemStatus, RecentWork,
     WorkKind, WorkerStreams, report,
 };
+use longhaul_engine::batch::take_batch_up_to;
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
@@ -27,6 +28,9 @@ use crate::partition::Partition;
 
 /// Maximum number of entries in [`Inspection::awaited`].
 pub const AWAITED_MAX: usize = 200;
+
+/// Maximum number of entries in [`Recorded::next_operations`].
+const NEXT_OPERATIONS_MAX: usize = 100;
 
 /// The leader's information about one instance or entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +89,18 @@ pub struct Recorded {
     pub state_bytes: u64,
     /// The failures that the entity keeps.
     pub failures: Failures,
+    /// The operations that the entity will run next, including those at a worker. If there are fewer than `pending`, the
+    /// others are unknown.
+    pub next_operations: Vec<NextOperation>,
+}
+
+/// An operation in the queue of an entity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NextOperation {
+    /// ID of the request that sent it.
+    pub request_id: Arc<str>,
+    /// Its name.
+    pub name: Arc<str>,
 }
 
 /// An activity, timer, child or lock that an instance waits for.
@@ -145,8 +161,9 @@ impl Partition {
             };
             if key.id.is_entity() {
                 let next_operation = next_operation(tables, key)?;
+                let ready = ready_operations(tables, key)?;
                 let entity = tables.entity(key)?;
-                return Ok(entity.map(|entity| here.of_entity(key, entity, next_operation)));
+                return Ok(entity.map(|it| here.of_entity(key, it, ready, next_operation)));
             }
             let lists = FirstEntries::read(tables, key)?;
             let instance = tables.instance(key)?;
@@ -207,6 +224,25 @@ impl Partition {
             Ok(tables.running())
         })
     }
+}
+
+fn ready_operations(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+) -> Result<Vec<NextOperation>, TableFault> {
+    let Some(batch) = take_batch_up_to(tables, key, NEXT_OPERATIONS_MAX)? else {
+        return Ok(Vec::new());
+    };
+    let named = batch
+        .context
+        .operations
+        .into_iter()
+        .zip(batch.context.names);
+    let operations = named.map(|((request_id, _), name)| NextOperation {
+        request_id,
+        name: name.into(),
+    });
+    Ok(operations.collect())
 }
 
 /// Returns when the next scheduled operation of an entity is due. Of a long list, it reads only as much as a [`ReadBudget`] allows.
@@ -317,6 +353,7 @@ impl Here<'_> {
             execution: Some(instance.execution.clone()),
             state_bytes: 0,
             failures: Failures::default(),
+            next_operations: Vec::new(),
         };
         let activities = lists
             .activities
@@ -382,7 +419,8 @@ impl Here<'_> {
         &self,
         key: &InstanceKey,
         entity: &Entity,
-        next_operation: Option<Timestamp>,
+        next_operations: Vec<NextOperation>,
+        next_due: Option<Timestamp>,
     ) -> Inspection {
         let view = entity.view(key, true);
         let record = Recorded {
@@ -390,7 +428,7 @@ impl Here<'_> {
             version: None,
             status: None,
             changed_at: entity.modified_at.unwrap_or(entity.created_at),
-            scheduled_start: next_operation,
+            scheduled_start: next_due,
             pending: view.map_or(0, |view| view.backlog.into()),
             lock_requests: entity.queue.counts().locks,
             suspension: None,
@@ -399,6 +437,7 @@ impl Here<'_> {
             execution: None,
             state_bytes: entity.state.as_ref().map_or(0, Bytes::len) as u64,
             failures: entity.failures.clone(),
+            next_operations,
         };
         let inspection = Inspection {
             at: self.now.real(),

@@ -64,7 +64,7 @@ pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use deletion::purge_targets;
 pub use errors::{ProposeError, ReadError};
-pub use inspection::{AWAITED_MAX, Awaited, Inspection, Recorded};
+pub use inspection::{AWAITED_MAX, Awaited, Inspection, NextOperation, Recorded};
 pub use leases::{ActivityLease, BatchLease, TurnLease};
 pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances, Running};
 pub use memory::{Budget, FullBudget, Memory};

@@ -145,6 +145,21 @@ impl Partition {
         Ok(views)
     }
 
+    /// Returns entities like [`Self::query_entities`], but without contacting other replicas, so they may be out of date.
+    /// Their backlog includes the operations that are at a worker.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn local_entities(
+        &self,
+        query: EntityQuery,
+        after: Option<InstanceId>,
+        limit: usize,
+    ) -> Result<Vec<EntityView>, ReadError> {
+        self.read_local_snapshot(move |snapshot| snapshot.entities(&query, after.as_ref(), limit))
+            .await
+    }
+
     /// Returns an entity, including everything acknowledged before the call. Unless `transient` is set, returns only an
     /// entity that has a state.
     ///

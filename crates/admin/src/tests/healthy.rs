@@ -33,6 +33,7 @@ fn report(free_percent: u64, ahead_ms: i64) -> Report {
             disk_free_bytes: free_percent << 30,
             clock_ms: 0,
             findings: Vec::new(),
+            schedule_findings: Vec::new(),
             last_backup_ms: 0,
             relays: BTreeMap::new(),
         },

@@ -58,6 +58,11 @@ pub(crate) fn of_entity(view: &EntityView) -> Option<Schedule> {
         next_run_at: state.time("nextrunat"),
         actions: actions(Some(status).filter(|_| !is_external)),
         runs: None,
+        version: None,
+        tags: Default::default(),
+        cron: None,
+        problems: Vec::new(),
+        queued_changes: Vec::new(),
         external: is_external.then_some(true),
     })
 }

@@ -46,6 +46,7 @@ fn running() -> Inspection {
         record: Recorded {
             state_bytes: 0,
             failures: Default::default(),
+            next_operations: Vec::new(),
             name: "Order".into(),
             version: None,
             status: Some(Status::Running),

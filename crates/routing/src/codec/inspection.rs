@@ -5,7 +5,7 @@ use longhaul_dispatch::{
 };
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::rewind::Leftovers;
-use longhaul_partition::{Awaited, Inspection, Recorded};
+use longhaul_partition::{Awaited, Inspection, NextOperation, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{
     failures_from_wire, failures_to_wire, late_events_from_wire, late_events_to_wire,
@@ -40,6 +40,12 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         encoded_parent_trace: inspection.parent_trace,
         state_bytes: record.state_bytes,
         failures: failures_to_wire(&record.failures),
+        next_operations: Vec::from_iter(record.next_operations.iter().map(|it| {
+            wire::NextOperation {
+                request_id: text_to_wire(&it.request_id),
+                name: text_to_wire(&it.name),
+            }
+        })),
         work: inspection.work.map(standing_to_wire),
         awaited: inspection
             .awaited
@@ -60,6 +66,12 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
 
 pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malformed> {
     let version = inspection.version.as_ref();
+    let next_operations = inspection.next_operations.iter().map(|it| {
+        Ok(NextOperation {
+            request_id: shared(&it.request_id, "request id")?,
+            name: shared(&it.name, "operation")?,
+        })
+    });
     let record = Recorded {
         name: shared(&inspection.name, "name")?,
         version: version.map(|it| shared(it, "version")).transpose()?,
@@ -73,6 +85,7 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
         history_events: inspection.history_events,
         state_bytes: inspection.state_bytes,
         failures: failures_from_wire(inspection.failures)?,
+        next_operations: next_operations.collect::<Result<_, Malformed>>()?,
         execution: inspection
             .execution_id
             .as_ref()

@@ -134,6 +134,18 @@ impl Stage {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_inspection_lists_operations_until_they_are_committed() {
+    let stage = Stage::with("a b").await;
+    let mut worker = stage.worker();
+    Stage::claim(&mut worker).await;
+    let next = stage.record().await.next_operations;
+    assert_eq!(Vec::from_iter(next.iter().map(|it| &*it.name)), ["a", "b"]);
+    drop(worker);
+    stage.work_off().await;
+    assert_eq!(stage.record().await.next_operations, []);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_refused_operation_runs_once_and_is_counted_and_kept() {
     let mut stage = Stage::with("large").await;
     assert_eq!(stage.work_off().await, ["large"]);

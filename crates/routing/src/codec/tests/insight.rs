@@ -238,6 +238,10 @@ fn any_record() -> impl Strategy<Value = Recorded> {
         option::of(any_execution()),
     );
     (who, when, what, any_failures()).prop_map(|(who, when, what, failures)| Recorded {
+        next_operations: Vec::from_iter(who.1.clone().map(|request_id| {
+            let name = who.0.clone();
+            longhaul_partition::NextOperation { request_id, name }
+        })),
         name: who.0,
         version: who.1,
         status: who.2,
