@@ -58,7 +58,7 @@ pub struct Schedule {
     /// Actions that the schedule allows once its queued changes are applied.
     pub actions: ScheduleActions,
     /// The most recent runs that still exist, newest first. Lists include them only on request, and
-    /// then only the first ten.
+    /// then only the first ten. Pages with more than 25 schedules can omit manually started runs.
     pub runs: Option<Vec<OrchestrationRow>>,
     /// `true` if the worker keeps the schedule in its store for large payloads, which the server cannot
     /// read. Only the IDs and `modifiedAt` are known then: the status is `Uninitialized`, the
@@ -72,6 +72,8 @@ pub struct Schedule {
 pub struct CronSchedule {
     /// Cron expression.
     pub expression: String,
+    /// The expression in English.
+    pub description: String,
     /// IANA time zone in which the expression is evaluated.
     pub time_zone: String,
     /// What happens when a run is due while the previous one is still in progress.
@@ -82,7 +84,7 @@ pub struct CronSchedule {
     pub upcoming: Vec<Time>,
     /// Total number of runs that were skipped because the previous run was still in progress.
     pub skipped: u64,
-    /// Total number of runs that were missed.
+    /// Total number of runs that were missed because of an outage.
     pub missed: u64,
     /// The most recent ranges of skipped and missed runs, newest first.
     pub gaps: Vec<ScheduleGap>,
@@ -145,18 +147,12 @@ pub enum ScheduleProblemKind {
     RunsSkipped,
     /// Runs were recently missed, for example during an outage longer than the catch-up window.
     RunsMissed,
+    /// A cron schedule and an interval schedule have the same ID. Use their entity IDs to change
+    /// them.
+    DuplicateId,
 }
 
 impl ScheduleProblemKind {
-    /// All types, most serious first.
-    pub const ALL: [Self; 5] = [
-        Self::Stopped,
-        Self::Overdue,
-        Self::CannotStart,
-        Self::RunsSkipped,
-        Self::RunsMissed,
-    ];
-
     /// Returns a short label for tables and badges.
     pub fn label(self) -> &'static str {
         match self {
@@ -165,6 +161,7 @@ impl ScheduleProblemKind {
             Self::CannotStart => "cannot start",
             Self::RunsSkipped => "skipping runs",
             Self::RunsMissed => "missed runs",
+            Self::DuplicateId => "duplicate ID",
         }
     }
 }
@@ -197,6 +194,8 @@ pub struct ScheduleChange {
     pub outcome: ScheduleOutcome,
     /// Why the change was rejected, or what it is waiting for.
     pub reason: Option<String>,
+    /// Describes an effect of the change that may be unintended.
+    pub warning: Option<String>,
     /// The schedule after the change, without its runs. Present if the change was applied and the
     /// schedule still exists.
     pub schedule: Option<Schedule>,
@@ -219,6 +218,8 @@ pub enum ScheduleOutcome {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CronPreview {
+    /// The expression in English.
+    pub description: String,
     /// IANA time zone in which the expression was evaluated.
     pub time_zone: String,
     /// The next run times, in order.
