@@ -75,6 +75,7 @@ impl SettingsArgs {
             start_at: at(&self.start)?,
             end_at: at(&self.end)?,
             start_immediately_if_late: self.start_if_late,
+            ..ScheduleRequest::default()
         })
     }
 }
