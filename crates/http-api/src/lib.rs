@@ -36,6 +36,7 @@ mod filter;
 mod history;
 mod json;
 mod late;
+mod new_hub;
 mod permissions;
 mod queues;
 mod recent_failures;
@@ -89,6 +90,10 @@ impl Api {
         let routes = routes
             .merge(routes::description(openapi))
             .route_layer(middleware::from_fn_with_state(memory, body::hold_memory))
+            .route_layer(middleware::from_fn_with_state(
+                dashboard.clone(),
+                new_hub::catch_up,
+            ))
             .route_layer(middleware::from_fn_with_state(admit, permissions::check))
             .route_layer(middleware::from_fn_with_state(
                 dashboard.clone(),

@@ -80,6 +80,7 @@ fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Ref
     );
     admitted.map_err(|reason| Refusal::new(ErrorCode::TooManyRequests, reason))?;
     request.extensions_mut().insert(Permitted(caller));
+    request.extensions_mut().insert(route.clone());
     Ok(())
 }
 

@@ -97,6 +97,9 @@ pub trait Hubs: Send + Sync + 'static {
     /// Returns the id of a task hub.
     fn resolve(&self, name: &HubName) -> Option<HubId>;
 
+    /// Waits briefly until this node knows a task hub, if the cluster has one of this name.
+    fn catch_up(&self, name: HubName) -> BoxFuture<'static, ()>;
+
     /// Returns how long ended instances of a task hub are kept.
     fn retention(&self, hub: HubId) -> RetentionAges;
 

@@ -172,6 +172,16 @@ impl HubRegistry {
         Ok(newest.hubs.get(name).map(|hub| hub.id))
     }
 
+    /// Waits until this node's copy of the catalog has the hub called `name`, if the cluster has it. Gives up after a short time.
+    pub async fn catch_up(&self, name: &HubName) {
+        let caught_up = async {
+            let id = self.decisions.newest().await.ok()?.hubs.get(name)?.id;
+            let seen = self.seen(|catalog| catalog.hubs.get(name).is_some_and(|hub| hub.id == id));
+            seen.await.ok()
+        };
+        drop(tokio::time::timeout(CATALOG_TIMEOUT, caught_up).await);
+    }
+
     /// Returns the id of `name`. Creates the hub if it does not exist.
     ///
     /// # Errors

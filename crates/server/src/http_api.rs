@@ -154,6 +154,11 @@ impl longhaul_http_api::Hubs for ShownHubs {
         self.registry.resolve(name)
     }
 
+    fn catch_up(&self, name: HubName) -> BoxFuture<'static, ()> {
+        let registry = self.registry.clone();
+        async move { registry.catch_up(&name).await }.boxed()
+    }
+
     fn retention(&self, hub: HubId) -> RetentionAges {
         let policy = self.registry.retention();
         let policy = policy.borrow();

@@ -42,6 +42,18 @@ async fn first_use_creates_where_that_is_allowed() {
 }
 
 #[tokio::test]
+async fn a_node_catches_up_with_a_new_hub_and_creates_none() {
+    let decided = Decided::new();
+    let [one, other] = [(); 2].map(|()| follow(&decided, Creation::OnFirstUse));
+    let id = one.create(&name("new")).await.expect("created");
+    assert_eq!(other.resolve(&name("new")), None);
+    for (hub, found) in [("new", Some(id)), ("unknown", None)] {
+        other.catch_up(&name(hub)).await;
+        assert_eq!(other.resolve(&name(hub)), found);
+    }
+}
+
+#[tokio::test]
 async fn many_first_uses_at_once_create_one_hub() {
     let decided = Decided::new();
     let nodes: Vec<HubRegistry> = (0..8)

@@ -47,9 +47,7 @@ def hub(nodes: list[Node]) -> Iterator[Hub]:
     """Returns a task hub that is created by its first use. Its worker gets all work, but has no activities or entities."""
     hub = Hub(nodes[0].address, f"shop-{uuid.uuid4().hex[:8]}")
     hub.start("wait", instance_id="healthy")
-    # The other nodes learn of a new task hub a moment later.
-    eventually(lambda: all(it.cli(f"longhaul hub get {hub.name}").returncode == 0 for it in nodes),
-               what="the task hub on all nodes")
+    assert all(it.cli(f"longhaul hub get {hub.name}").returncode == 0 for it in nodes)
     hub.worker(orchestrators=[ship, leave_early, wait, reserve])
     yield hub
     hub.close()
