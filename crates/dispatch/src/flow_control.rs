@@ -207,7 +207,8 @@ impl FlowControl {
             if old.sorted_at() != new.sorted_at() && old.all().len() + new.all().len() > 0 {
                 self.resortings += 1;
                 limited.begin_resorting(queue.drain(hub));
-                self.uncounted_instances.extend(limited.begin_counting(hub));
+                self.uncounted_instances
+                    .extend(limited.begin_counting(hub, &old));
             }
             self.touched.insert(hub);
             self.uncounted_leases

@@ -171,6 +171,27 @@ impl HubQueues {
         queue.counts_instances && parent.is_none_or(is_apart_from)
     }
 
+    /// Returns whether every instance [counts](HubQueues::counts) in the same account under both definitions, with any tags.
+    #[must_use]
+    pub fn counts_like(&self, other: &Self) -> bool {
+        self.counting_rules().eq(other.counting_rules())
+    }
+
+    /// Returns the settings that decide where instances count, for each task queue that has a part in that.
+    fn counting_rules(&self) -> impl Iterator<Item = impl PartialEq> {
+        let has_limits = self.all().any(|it| it.counts_instances);
+        // By a tag, any task queue can take instances away from the default one.
+        let has_limited_default = self
+            .get(DEFAULT_QUEUE)
+            .is_some_and(|it| it.counts_instances);
+        self.all().filter_map(move |queue| {
+            let names = &queue.definition.names[WorkKind::Orchestration as usize];
+            let tenant = queue.counts_instances.then_some(&queue.definition.tenant);
+            let matters = queue.counts_instances || has_limited_default || !names.is_empty();
+            (has_limits && matters).then_some((&queue.name, names, tenant))
+        })
+    }
+
     /// Returns the separators by which task queues find tenants in ids.
     #[must_use]
     pub fn id_separators(&self) -> BTreeSet<String> {
@@ -461,6 +482,60 @@ mod tests {
             queues().check(&setting([second, ("exact", Definition::default())])),
             Ok(())
         );
+    }
+
+    #[test]
+    fn definitions_count_alike_only_if_no_instance_changes_its_account() {
+        let unlimited = |kind, names| Definition {
+            limits: Limits::default(),
+            ..listing(kind, names)
+        };
+        let imports = listing(WorkKind::Orchestration, &["Import*"]);
+        let by_instance = Definition {
+            tenant: Some(TenantKey::Instance),
+            ..imports.clone()
+        };
+        let changes = [
+            ("imports", imports.clone()),
+            ("imports", by_instance),
+            ("imports", unlimited(WorkKind::Orchestration, &["Import*"])),
+            ("mail", unlimited(WorkKind::Activity, &["Send"])),
+            ("mail", listing(WorkKind::Activity, &["Send"])),
+            ("files", unlimited(WorkKind::Orchestration, &["ImportFile"])),
+            ("default", unlimited(WorkKind::Entity, &[])),
+            ("default", listing(WorkKind::Entity, &[])),
+        ];
+        let mut all = vec![HubQueues::default()];
+        for change in changes {
+            let changed = all.iter().map(|it| it.changed(setting([change.clone()])));
+            all.extend(Vec::from_iter(changed));
+        }
+        let accounts = |queues: &HubQueues| {
+            let mut accounts = Vec::new();
+            for tag in ["", "imports", "mail", "files", "default"] {
+                let tags = tags(&[(QUEUE_TAG, tag)]);
+                for name in ["Import", "ImportFile", "Order"] {
+                    let work = instance(name, &tags);
+                    for parent in [None, Some("Import"), Some("ImportFile"), Some("Order")] {
+                        let selection = queues.select(&work);
+                        let counted =
+                            selection.filter(|it| queues.counts(&it.queue, &work, parent));
+                        accounts.push(counted.map(|it| it.account()));
+                    }
+                }
+            }
+            accounts
+        };
+        let all = Vec::from_iter(all.iter().map(|it| (it, accounts(it))));
+        for (one, of_one) in &all {
+            for (other, of_other) in all.iter().filter(|(it, _)| it.counts_like(one)) {
+                assert!(of_one == of_other, "{one:?} and {other:?}");
+            }
+        }
+
+        let before = HubQueues::default().changed(setting([("imports", imports)]));
+        let mail = ("mail", unlimited(WorkKind::Activity, &["Send"]));
+        assert!(before.changed(setting([mail])).counts_like(&before));
     }
 
     #[test]

@@ -152,12 +152,18 @@ impl LimitedHub {
         }
     }
 
-    /// Forgets the instances, to count them in slices. Returns the pending holders, which have to be counted at once.
-    pub(super) fn begin_counting(&mut self, hub: HubId) -> Vec<InstanceKey> {
+    /// Forgets the holders, to count them in slices, unless the `old` definitions have counted them alike. Returns the pending holders,
+    /// which have to be counted at once.
+    pub(super) fn begin_counting(&mut self, hub: HubId, old: &HubQueues) -> Vec<InstanceKey> {
+        let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
+        // Sorting the items finds them again.
+        self.places.waiting = WaitingChildren::default();
+        if self.gate.queues().counts_like(old) {
+            return Vec::new();
+        }
         let before = std::mem::take(&mut self.places);
         self.gate.clear_places();
         self.totals.values_mut().for_each(|it| it.instances = 0);
-        let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
         if self.gate.queues().all().any(|it| it.counts_instances) {
             self.places = Places {
                 are_limited: true,

@@ -15,6 +15,7 @@ use super::*;
 use crate::deadlocks::{Deadlock, Finding, Scope};
 use crate::{Patience, StuckWork};
 
+mod counting;
 mod model;
 
 const QUEUE: &str = "jobs";
@@ -34,6 +35,12 @@ fn instances(count: u32) -> Limits {
         instances: Some(count),
         ..Limits::default()
     }
+}
+
+fn listing_other(kind: WorkKind) -> Definition {
+    let mut definition = Definition::default();
+    definition.names[kind as usize] = vec!["Other".to_owned()];
+    definition
 }
 
 fn scope() -> Scope {
@@ -77,6 +84,12 @@ impl Limited {
     }
 
     fn define(&mut self, name: &str, definition: Option<Definition>) {
+        self.begin_change(name, definition);
+        self.settle();
+    }
+
+    /// Changes the definitions, but does not sort or count anything yet.
+    fn begin_change(&mut self, name: &str, definition: Option<Definition>) {
         self.queues = Arc::new(self.queues.changed(Change {
             queues: [(name.into(), definition)].into(),
             pause: None,
@@ -84,13 +97,26 @@ impl Limited {
         self.limiter.define(self.queues.clone(), instant());
         let definitions = BTreeMap::from([(HUB, self.queues.clone())]);
         self.fixture.dispatcher.define(&definitions);
-        self.settle();
     }
 
-    /// Creates or deletes another task queue, so that all work is sorted and counted again.
+    /// Creates or deletes another task queue for orchestrations, so that all work is sorted and counted again.
     fn change_another_queue(&mut self) {
-        let is_missing = self.queues.get("other").is_none();
-        self.define("other", is_missing.then(Definition::default));
+        self.toggle_queue_for(WorkKind::Orchestration);
+    }
+
+    fn toggle_queue_for(&mut self, kind: WorkKind) {
+        let is_missing = self.queues.get(kind.name()).is_none();
+        self.define(kind.name(), is_missing.then(|| listing_other(kind)));
+    }
+
+    /// Returns the instances whose records the next slice of a count reads, in that order.
+    fn next_slice(&mut self, limit: usize) -> Vec<String> {
+        let Fixture {
+            dispatcher, tables, ..
+        } = &mut self.fixture;
+        let keys = dispatcher.flow_control.next_uncounted(tables, HUB, limit);
+        let keys = keys.expect("memory does not break");
+        keys.iter().map(|it| it.id.to_string()).collect()
     }
 
     /// Sorts and counts one instance at a time, and exchanges reports until the limiter has nothing to say.

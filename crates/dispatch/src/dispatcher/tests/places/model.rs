@@ -202,7 +202,7 @@ impl World {
                     .check_leases(Duration::from_secs(1));
             }
             Step::EndDelays => self.limited.end_delays(),
-            Step::ChangeAnotherQueue => self.limited.change_another_queue(),
+            Step::ChangeAnotherQueue => self.limited.toggle_queue_for(WorkKind::ALL[pick % 2]),
         }
         self.limited.settle();
         for id in IDS {
