@@ -12,7 +12,9 @@
 //!
 //! Events only say which instance to look at. [`FlowControl::count_instance`] then derives its place from the state.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use longhaul_engine::history::read::parent_name;
 use longhaul_engine::outstanding::read_active;
@@ -66,18 +68,28 @@ enum Uncounted {
 #[derive(Debug, Default)]
 struct IdStack {
     text: String,
-    starts: Vec<usize>,
+    spans: Vec<Range<usize>>,
 }
 
 impl IdStack {
     fn push(&mut self, id: &InstanceId) {
-        self.starts.push(self.text.len());
+        let start = self.text.len();
         self.text.push_str(id.as_str());
+        self.spans.push(start..self.text.len());
     }
 
-    fn pop(&mut self) -> Option<InstanceId> {
-        let id = self.text.drain(self.starts.pop()?..);
-        Some(InstanceId::trusted(id.as_str()))
+    /// Puts the lowest ID on top, which is the order of the stored records. In any other order, nearly every read of a record
+    /// decompresses a whole block.
+    fn sort(&mut self) {
+        let text = self.text.as_bytes();
+        self.spans
+            .sort_unstable_by_key(|it| Reverse(&text[it.clone()]));
+    }
+
+    /// Returns the IDs from the top down.
+    fn iter(&self) -> impl Iterator<Item = InstanceId> {
+        let spans = self.spans.iter().rev();
+        spans.map(|it| InstanceId::trusted(&self.text[it.clone()]))
     }
 }
 
@@ -287,11 +299,11 @@ impl FlowControl {
                 next.filter(|it| it.hub == hub).map(Uncounted::After)
             }
             Some(Uncounted::Among(mut ids)) => {
-                let next = std::iter::from_fn(|| ids.pop()).take(limit);
+                let next = ids.iter().take(limit);
                 let keys = Vec::from_iter(next.map(|id| InstanceKey::new(hub, id)));
                 let count = ReadBudget::read_some(tables, &keys, load)?;
-                keys[count..].iter().for_each(|it| ids.push(&it.id));
-                (!ids.starts.is_empty()).then_some(Uncounted::Among(ids))
+                ids.spans.truncate(ids.spans.len() - count);
+                (!ids.spans.is_empty()).then_some(Uncounted::Among(ids))
             }
         };
         Ok(page)
@@ -327,6 +339,7 @@ impl FlowControl {
                     }
                 }
             }
+            ids.sort();
             limited.places.uncounted = Some(Uncounted::Among(ids));
         }
         Ok(())
