@@ -146,25 +146,22 @@ impl Definition {
     /// Returns whether work with this need waits at the gate.
     #[must_use]
     pub fn holds(&self, need: Need) -> bool {
-        let Limits {
-            rate,
-            concurrency,
-            instances,
-        } = self.limits;
-        let is_limited = match need {
-            Need::Start => instances.is_some(),
-            Need::Turn => false,
-            Need::Run => concurrency.is_some(),
-        };
-        is_limited || rate.is_some() || self.tenant.is_some() || self.pause.is_some()
+        self.limits.apply_to(need) || self.tenant.is_some() || self.pause.is_some()
+    }
+
+    /// Returns whether a limit of the task queue or of any tenant applies to items with this need.
+    #[must_use]
+    pub fn has_limit_for(&self, need: Need) -> bool {
+        self.all_limits().any(|it| it.apply_to(need))
+    }
+
+    fn all_limits(&self) -> impl Iterator<Item = &Limits> {
+        let own = self.tenants.values().map(|it| &it.limits);
+        [&self.limits, &self.tenant_limits].into_iter().chain(own)
     }
 
     pub(crate) fn counts_instances(&self) -> bool {
-        let own = self.tenants.values().map(|it| &it.limits);
-        [&self.limits, &self.tenant_limits]
-            .into_iter()
-            .chain(own)
-            .any(|it| it.instances.is_some())
+        self.all_limits().any(|it| it.instances.is_some())
     }
 
     /// Checks the values.
@@ -262,6 +259,15 @@ impl Limits {
             )),
             None => Ok(()),
         }
+    }
+
+    fn apply_to(&self, need: Need) -> bool {
+        let has_own_limit = match need {
+            Need::Start => self.instances.is_some(),
+            Need::Turn => false,
+            Need::Run => self.concurrency.is_some(),
+        };
+        has_own_limit || self.rate.is_some()
     }
 }
 

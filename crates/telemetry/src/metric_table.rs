@@ -111,7 +111,7 @@ const SECTIONS: &[(&str, &[Metric])] = &[
         gauge("longhaul_work_items_inflight", &["hub", "kind"],
             "Work items that are leased to workers."),
         gauge("longhaul_work_items_load", &["hub", "kind"],
-            "Autoscaling signal: pending plus in-flight work items, or the average in flight over the last 10 to 20 seconds if that is higher. It is at least 0.01 while work is held on a code mismatch."),
+            "Autoscaling signal: pending plus in-flight work items, or the average in flight over the last 10 to 20 seconds if that is higher. It leaves out most pending work of task queues with limits or tenants. It is at least 0.01 while work is held on a code mismatch."),
         gauge("longhaul_version_load", &["hub", "kind", "version"],
             "`longhaul_work_items_load` by version, which is empty for unversioned work. A series exists only while it has work. Beyond the 100 busiest series of a task hub, the version is `_other`."),
         gauge("longhaul_work_items_out", &[],

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use longhaul_limiter::{Need, QueueName};
+use longhaul_limiter::{HubQueues, Need, QueueName};
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use super::on_disk::unread_work;
@@ -256,6 +256,22 @@ impl Rows {
 }
 
 impl Backlog {
+    /// Returns the number of items that wait only for a worker. That includes the `held` ones to which no limit or pause applies, which
+    /// are at a gate only so that their tenants take turns.
+    #[must_use]
+    pub fn pending(&self, queues: &HubQueues) -> u64 {
+        let is_unlimited = |(name, need): &(QueueName, Need)| {
+            let definition = queues.get(name).map(|it| &it.definition);
+            definition.is_some_and(|it| it.pause.is_none() && !it.has_limit_for(*need))
+                && queues.pause().is_none()
+        };
+        let unlimited = self
+            .held
+            .iter()
+            .filter(|it| it.by.as_ref().is_some_and(is_unlimited));
+        self.queued + unlimited.map(|it| it.items).sum::<u64>()
+    }
+
     fn none(hub: HubId, kind: WorkKind, class: &Class) -> Self {
         Self {
             hub,

@@ -43,6 +43,8 @@ struct Counted {
 #[derive(Default, Clone, Copy)]
 struct CountedOfKind {
     pending: u64,
+    /// The pending items that count toward the load. Autoscalers add those at a gate themselves, from the task queues' gauges.
+    queued: u64,
     inflight: u64,
     has_held: bool,
     /// The mean number of items at workers in the last seconds.
@@ -88,7 +90,8 @@ impl WorkGauges {
             let hub = hubs.entry(row.hub).or_default();
             hub.by_version.add_backlog(&row);
             let of_kind = &mut hub.by_kind[row.kind as usize];
-            of_kind.pending += row.queued;
+            of_kind.pending += row.pending(&self.partitions.task_queues().of(row.hub));
+            of_kind.queued += row.queued;
             of_kind.inflight += row.out;
             of_kind.has_held |= row.mismatched > 0;
             let since = row.oldest.map(|(since, _)| since);
@@ -125,7 +128,7 @@ impl Counted {
             // The mean is not rounded, because the values of all nodes and kinds are added.
             let load = counted
                 .recent
-                .max((counted.pending + counted.inflight) as f64)
+                .max((counted.queued + counted.inflight) as f64)
                 .max(if counted.has_held { HELD_LOAD } else { 0.0 });
             gauge!(LOAD, &labels).set(load);
             gauge!(OLDEST, &labels).set(age.unwrap_or(0.0));

@@ -6,8 +6,8 @@ use longhaul_engine::attention::{Reason, Selector};
 use longhaul_engine::history::event::parent_info;
 use longhaul_engine::instance::ParentLink;
 use longhaul_limiter::{
-    Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, SessionId,
-    TenantKey,
+    Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, Pause,
+    SessionId, TenantKey,
 };
 use tokio::sync::Notify;
 
@@ -429,6 +429,34 @@ async fn first_turns_that_keep_coming_back_go_behind_all_others() {
             limited.answer(lease, vec![complete()]);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_at_a_gate_is_pending_unless_a_limit_or_a_pause_applies_to_it() {
+    let mut limited = Limited::new(Limits::default(), instances(1));
+    limited.create(&["a:1", "a:2", "b:1"]);
+    let pending = |limited: &Limited| {
+        report::backlog(&limited.fixture.dispatcher, None)[0].pending(&limited.queues)
+    };
+    // One item is offered, so that a stream asks for the others.
+    assert_eq!(pending(&limited), 1);
+
+    let mut definition = limited
+        .queues
+        .get(QUEUE)
+        .expect("defined")
+        .definition
+        .clone();
+    definition.tenant_limits = Limits::default();
+    for concurrency in [None, Some(1)] {
+        definition.limits.concurrency = concurrency;
+        limited.define(QUEUE, Some(definition.clone()));
+        assert_eq!(pending(&limited), 3);
+    }
+
+    definition.pause = Some(Pause::default());
+    limited.define(QUEUE, Some(definition));
+    assert_eq!(pending(&limited), 0);
 }
 
 #[tokio::test(start_paused = true)]
