@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::probing::HOLD_MAX;
 use super::*;
@@ -367,7 +368,7 @@ fn durations() -> impl Strategy<Value = Vec<Duration>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(128))]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(128) })]
 
     #[test]
     fn no_item_waits_for_another_inside_a_worker_if_there_are_timeouts(
