@@ -73,3 +73,36 @@ async fn small_tenants_do_not_starve_a_large_one_on_any_node() {
         );
     }
 }
+
+/// Lets 60 instances that are their own tenants loop under a concurrency limit. Returns how many of 600 activities they get.
+async fn shares_of_loops(nodes: usize, partitions: u16) -> BTreeSet<usize> {
+    let mut cluster = Cluster::new(nodes, partitions);
+    let definition = Definition {
+        tenant: Some(TenantKey::Instance),
+        limits: concurrency(4),
+        ..Definition::default()
+    };
+    cluster.define(WorkKind::Orchestration, CHAIN.0, definition);
+    for number in 0..60 {
+        cluster.start(&format!("loop-{number}"), CHAIN, &[1; 100]);
+    }
+    let mut worker = cluster.worker([200, 4, 0]);
+    cluster
+        .work_until(&mut worker, |it| it.begun.len() >= 700)
+        .await;
+    // At first, some instances still wait for their first turn.
+    let later = &cluster.begun[100..700];
+    let steps = |id| later.iter().filter(|it| *it == id).count();
+    cluster.plans.keys().map(steps).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_concurrency_limit_keeps_the_shares_of_tenants_in_different_partitions_close() {
+    for (nodes, partitions) in [(1, 8), (3, 32)] {
+        let shares = shares_of_loops(nodes, partitions).await;
+        assert!(
+            shares.iter().all(|it| (4..=13).contains(it)),
+            "{shares:?} with {nodes} nodes and {partitions} partitions"
+        );
+    }
+}
