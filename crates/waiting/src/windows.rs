@@ -13,6 +13,7 @@
 //!
 //! While all rows fit, all are known, and nothing is evicted.
 
+mod read;
 mod set_aside;
 #[cfg(test)]
 mod tests;
@@ -24,7 +25,7 @@ use foldhash::HashMap;
 use longhaul_engine::TableFault;
 use longhaul_types::HubId;
 
-use self::set_aside::Read;
+use self::read::Read;
 use self::window::{LINE_SIZE_MIN, Window};
 use crate::class::{ClassId, RowClass};
 use crate::index::{ClassChange, Index, Report};
@@ -413,65 +414,51 @@ impl Windows {
         &mut self,
         index: &dyn Index,
         (id, from): (ClassId, Position),
-        mut room: usize,
+        room: usize,
         limit: usize,
         queues: &mut dyn Queues,
     ) -> Result<usize, TableFault> {
-        let count = room.max(LINE_SIZE_MIN).min(limit);
-        // The further row tells whether the line goes on, and where.
-        let rows = index.rows(id, &from, Some(&from.group), count + 1)?;
-        let mut read = 0;
-        while read < rows.len().min(count) && room > 0 && (read == 0 || !queues.is_budget_spent()) {
-            let row = &rows[read];
-            if self
-                .classes
-                .get(&id)
-                .is_some_and(|it| !it.is_known(row) && !it.set_aside.contains(row))
-            {
+        let rows = room.max(LINE_SIZE_MIN);
+        let read = Read { from, rows, room };
+        let (used, next) = read.walk((index, id), limit, queues, |row, queues| {
+            let window = &self.classes[&id];
+            let is_unread = !window.is_known(row) && !window.set_aside.contains(row);
+            if is_unread {
                 queues.load(&row.item(id.hub))?;
                 self.note_known(id, row, queues);
-                room -= 1;
             }
-            read += 1;
-        }
-        if let Some(window) = self.classes.get_mut(&id) {
-            window.move_cursor(&from.group, rows.get(read).cloned(), self.class_size);
-        }
-        Ok(read.max(1))
+            Ok(is_unread)
+        })?;
+        let window = self.classes.get_mut(&id).expect("its line is reading");
+        window.move_cursor(&read.from.group, next, self.class_size);
+        Ok(used)
     }
 
-    /// Queues items of a group that were set aside and are due. Returns how much of `limit` that has used: at least one.
+    /// Does the same for the items of a group that were set aside and are due.
     fn sweep(
         &mut self,
         index: &dyn Index,
-        (id, next): (ClassId, &Read),
+        (id, read): (ClassId, &Read),
         limit: usize,
         queues: &mut dyn Queues,
     ) -> Result<usize, TableFault> {
-        let (group, count) = (&next.from.group, next.rows.min(limit));
-        let rows = index.rows(id, &next.from, Some(group), count + 1)?;
-        let (mut read, mut queued) = (0, Vec::new());
-        while read < rows.len().min(count)
-            && queued.len() < next.room
-            && (read == 0 || !queues.is_budget_spent())
-        {
-            let row = &rows[read];
-            if self.classes[&id].set_aside.is_due(row) {
-                let item = row.item(id.hub);
-                let is_queued = queues.load_given_back(&item)?;
-                self.note_known(id, row, queues);
-                if is_queued {
-                    queues.watch(&item);
-                    queued.push(row.clone());
-                }
+        let mut queued = Vec::new();
+        let (used, next) = read.walk((index, id), limit, queues, |row, queues| {
+            if !self.classes[&id].set_aside.is_due(row) {
+                return Ok(false);
             }
-            read += 1;
-        }
+            let item = row.item(id.hub);
+            let is_queued = queues.load_given_back(&item)?;
+            self.note_known(id, row, queues);
+            if is_queued {
+                queues.watch(&item);
+                queued.push(row.clone());
+            }
+            Ok(is_queued)
+        })?;
         let window = self.classes.get_mut(&id).expect("its sweep is reading");
-        window
-            .set_aside
-            .end_read(group, queued, rows.get(read).cloned());
-        Ok(read.max(1))
+        window.set_aside.end_read(&read.from.group, queued, next);
+        Ok(used)
     }
 
     /// Must be called about once a second while there are [unread](Windows::unread) rows or rows that were

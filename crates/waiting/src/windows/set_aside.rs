@@ -11,6 +11,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use foldhash::HashSet;
 use foldhash::quality::FixedState;
 
+use super::read::Read;
 use super::window::{LINE_SIZE_MIN, LINES_MAX};
 use crate::position::{Group, Position};
 
@@ -60,14 +61,6 @@ struct Sweep {
     page: usize,
     /// Whether it has had queued items at a tick.
     has_had_turn: bool,
-}
-
-/// The next read of a sweep.
-pub(super) struct Read {
-    pub(super) from: Position,
-    pub(super) rows: usize,
-    /// Maximum number of items to queue.
-    pub(super) room: usize,
 }
 
 /// The groups whose round is running, and that wait for a sweep.
