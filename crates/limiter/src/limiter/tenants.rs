@@ -1,7 +1,7 @@
 //! The tenants of one task queue at the limiter: their limits, and their turns.
 //!
 //! Turns are counted in virtual time, as in self-clocked fair queuing. A tenant's next turn is one stride after its last one, or
-//! after the last turn of any tenant if it has just begun to wait. The stride shrinks with the weight. Each [`Round`] has its
+//! after the last turn of any tenant if it has missed that one. The stride shrinks with the weight. Each [`Round`] has its
 //! own time.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,9 +98,17 @@ impl Tenants {
         state
     }
 
-    /// Returns the turn of a tenant that begins to wait.
+    /// Returns the turn of a tenant that begins to wait. It keeps its next turn unless that has passed. Equal turns go by name, so
+    /// the tenants with the last names would otherwise come back just too late for every second one.
     pub(super) fn first_turn(&self, definition: &Definition, tenant: &str, round: Round) -> u64 {
-        self.clocks[round.0] + stride(definition, tenant)
+        let (clock, next_turn) = (
+            self.clocks[round.0],
+            self.next_turn(definition, tenant, round),
+        );
+        match next_turn >= clock.max(1) {
+            true => next_turn,
+            false => clock + stride(definition, tenant),
+        }
     }
 
     /// Returns the earliest turn that a tenant may have.

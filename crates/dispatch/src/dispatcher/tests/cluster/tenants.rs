@@ -106,3 +106,9 @@ async fn a_concurrency_limit_keeps_the_shares_of_tenants_in_different_partitions
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_names_of_tenants_do_not_affect_their_shares() {
+    let shares = shares_of_loops(1, 1).await;
+    assert!(shares.iter().all(|it| (9..=11).contains(it)), "{shares:?}");
+}
