@@ -1,3 +1,5 @@
+//! Tests of parsing, and of the due times around clock changes.
+
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
