@@ -7,6 +7,7 @@ use longhaul_engine::dispatch::{self as engine_dispatch, Turn, TurnContext, turn
 use longhaul_engine::instance::{Activity, InboxMessage};
 use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
+use longhaul_types::Timestamp;
 
 use crate::lease::{Body, fingerprint};
 use crate::{ActivityOut, Capabilities, Claimed, Class, Item, LeaseId, Suspicion};
@@ -59,16 +60,20 @@ pub(crate) fn take(
     tables: &mut dyn Tables,
     item: &Item,
     early: Option<&InboxMessage>,
-    now: Now,
+    (now, hub_time): (Now, Option<Timestamp>),
     worker: Capabilities,
     operations_max: impl FnOnce(&InstanceKey) -> usize,
     token: impl FnOnce(Option<u64>) -> String,
 ) -> Result<Option<(Body, Claimed)>, TableFault> {
     match item {
         Item::Turn(key) => {
-            let Some(turn) = take_turn(tables, key, early, now, worker)? else {
+            let Some(mut turn) = take_turn(tables, key, early, now, worker)? else {
                 return Ok(None);
             };
+            // Clients that compute turns use their own clock.
+            if let Some(hub_time) = hub_time.filter(|_| !worker.computes_turns) {
+                turn.context.started_at = turn.context.started_at.max(hub_time);
+            }
             let body = Body::Turn(Arc::new(turn.context.clone()));
             let claimed = Claimed::Turn {
                 token: token(None),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{Pause, Status, StatusCounts};
+use crate::{Pause, Status, StatusCounts, Time};
 
 /// Metrics for a task hub.
 #[skip_serializing_none]
@@ -56,6 +56,34 @@ pub struct Hub {
     /// Present while the task hub is paused and dispatches no work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause: Option<Pause>,
+    /// The task hub's clock. Present only on a development server that skips time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clock: Option<HubClock>,
+}
+
+/// The clock that a task hub's orchestrations see on a development server that skips time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HubClock {
+    /// Current time of the task hub.
+    pub now: Time,
+    /// Milliseconds by which the clock is ahead of the real time.
+    pub offset_ms: u64,
+}
+
+/// A request to move a task hub's clock forward.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClockAdvance {
+    /// How far to move the clock, such as `47h` or `30days`.
+    pub by: String,
+    /// Whether to jump to the target immediately, even while work is in progress. By default, the clock stops at each timer
+    /// until the task hub is idle.
+    #[serde(default)]
+    pub no_wait: bool,
+    /// How much real time the request may take, such as `2min`. Default: 30 seconds.
+    pub timeout: Option<String>,
 }
 
 /// The way in which a task hub handles nondeterminism, and unknown orchestrations, activities and entities.

@@ -66,8 +66,8 @@ pub use entities::{
 };
 pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, HubSummary, OnCodeMismatch, Retention,
-    RetentionAge,
+    ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, HubSummary,
+    OnCodeMismatch, Retention, RetentionAge,
 };
 pub use json_text::JsonText;
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};

@@ -164,6 +164,8 @@ pub struct Orchestration {
     pub recorded_rewinds: Option<u32>,
     /// External events that a failed instance has not processed. Absent if there are none.
     pub late_events: Option<LateEvents>,
+    /// `true` on a development server that skips time while clients wait on the `completion` route. Otherwise absent.
+    pub skips_time: Option<bool>,
     /// Actions that the instance currently allows.
     pub actions: Actions,
     /// CLI command that shows the instance.

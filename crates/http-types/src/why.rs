@@ -191,6 +191,8 @@ pub enum ReasonKind {
     ScheduledStart,
     /// A timer.
     Timer,
+    /// The task hub's clock does not jump to the next timer. Occurs only on a development server that skips time.
+    Clock,
     /// An external event.
     ExternalEvent,
     /// A sub-orchestration.

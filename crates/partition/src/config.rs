@@ -81,6 +81,8 @@ pub struct Config {
     pub park_retry: Duration,
     /// From when on an instance needs attention.
     pub patience: Patience,
+    /// Whether task hubs have clocks of their own: see [`crate::TimeSkipping`]. Only for a single node with temporary data.
+    pub skips_time: bool,
     /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one.
     pub level: FeatureLevel,
 }
@@ -144,6 +146,7 @@ impl Default for Config {
             park_after,
             park_retry,
             patience: Patience::default(),
+            skips_time: false,
             level: FeatureLevel::CURRENT,
         }
     }

@@ -29,6 +29,7 @@ use crate::retention;
 use crate::split::{KnownMap, Splitting};
 use crate::task_queues::TaskQueues;
 use crate::time::{PartitionTime, Reading};
+use crate::time_skipping::TimeSkipping;
 
 /// Sends the reply to the caller of a command.
 pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
@@ -78,6 +79,8 @@ pub(crate) struct Shared {
     pub(crate) allowed_level: Arc<Mutex<FeatureLevel>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: Mutex<PartitionTime>,
+    /// See [`Config::skips_time`].
+    pub(crate) time_skipping: Option<Arc<TimeSkipping>>,
     pub(crate) randomness: Arc<dyn Randomness>,
     pub(crate) tokens: Tokens,
     /// Delivers messages to other partitions. It also knows which protocol version the nodes support.

@@ -58,11 +58,12 @@ impl HostedPartition for Partition {
             let worker_streams = self.shared.worker_streams.upgrade();
             worker_streams.is_some_and(|it| it.has_worker(hub, kind, class, needed))
         };
-        let request = ClaimRequest {
+        let mut request = ClaimRequest {
             stream,
             kind,
             share,
             now: self.shared.now(),
+            hub_time: None,
             has_worker: &has_worker,
         };
         let mut nonce = || fresh_number(&*self.shared.randomness);
@@ -71,6 +72,7 @@ impl HostedPartition for Partition {
                 return Ok(Served::default());
             }
             leader.count_memory();
+            request.hub_time = self.shared.hub_time(hub);
             leader.dispatcher.claim(tables, &request, &mut nonce, out)
         });
         claimed.unwrap_or_default()

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
@@ -157,6 +158,7 @@ impl Partition {
                 worker_streams: worker_streams.as_ref(),
                 node,
                 now,
+                skipped: self.shared.skipped(key.hub),
                 is_sealed: tables.partition().seal != Seal::Open,
             };
             if key.id.is_entity() {
@@ -295,6 +297,8 @@ struct Here<'a> {
     worker_streams: Option<&'a WorkerStreams>,
     node: NodeId,
     now: Now,
+    /// How far the task hub's clock is ahead of the real time.
+    skipped: Duration,
     is_sealed: bool,
 }
 
@@ -371,7 +375,10 @@ impl Here<'_> {
                 ),
             });
         let time = self.now.of_instance(instance.turn_started_at);
-        let ahead = time.since(self.now.real());
+        let mut ahead = time.since(self.now.real());
+        if !instance.dialect.is_written_by_clients() {
+            ahead += self.skipped;
+        }
         let timers = lists.timers.iter().map(|(_, timer)| Awaited::Timer {
             timer_id: timer.timer_id,
             fire_at: timer.fire_at - ahead,

@@ -52,6 +52,7 @@ mod task_queues;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod time;
+mod time_skipping;
 mod timers;
 mod tokenless;
 mod transfer;
@@ -74,5 +75,8 @@ pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use task_queues::{
     Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
+};
+pub use time_skipping::{
+    AdvanceError, ClockRequest, ClockStatus, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,
 };
 pub use waiters::WaitFor;

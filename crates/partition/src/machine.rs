@@ -173,6 +173,9 @@ impl Machine for PartitionMachine {
                 digest
                     .add(&target, &outcome, tables)
                     .map_err(MachineFault::new)?;
+                if let Some(skipping) = &self.shared.time_skipping {
+                    skipping.observe(&target, &outcome.effects);
+                }
                 if let Some(leader) = leader {
                     leader
                         .observe(

@@ -425,7 +425,7 @@ impl Partition {
         };
         crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
         let randomness = self.shared.randomness.clone();
-        let now = self.shared.now();
+        let now = self.shared.now_in_hub(lease.context.key.hub);
         let turn = decide(&lease.context, answer, now, &mut || {
             fresh_execution(&*randomness)
         });

@@ -31,6 +31,7 @@ use crate::rate::Rate;
 use crate::split::{KnownMap, Splitting};
 use crate::task_queues::TaskQueues;
 use crate::time::PartitionTime;
+use crate::time_skipping::{self, TimeSkipping};
 
 /// Settings and services that the partitions of a node use.
 pub struct Setup {
@@ -119,6 +120,7 @@ struct Directory {
     worker_streams: WorkerStreams,
     task_queues: TaskQueues,
     code_mismatches: Arc<CodeMismatches>,
+    time_skipping: Option<Arc<TimeSkipping>>,
     hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
@@ -136,18 +138,26 @@ impl Partitions {
     pub fn new(setup: Setup) -> Self {
         let (worker_streams, mut repeating) = (WorkerStreams::default(), JoinSet::new());
         repeating.spawn(worker_streams.repeat_wake_ups());
-        Self(Arc::new(Directory {
-            map: KnownMap(watch::Sender::new(setup.count.into())),
-            tokens: Tokens::new(&setup.token_key),
-            memory: Memory::new(&setup.config),
-            allowed_level: Arc::new(Mutex::new(setup.config.level)),
-            worker_streams,
-            task_queues: TaskQueues::default(),
-            code_mismatches: Arc::default(),
-            hosted: RwLock::default(),
-            changing: tokio::sync::Mutex::default(),
-            _repeating: repeating,
-            setup,
+        let time_skipping = setup.config.skips_time.then(Arc::<TimeSkipping>::default);
+        Self(Arc::new_cyclic(|directory| {
+            if let Some(skipping) = time_skipping.clone() {
+                let partitions = WeakPartitions(directory.clone());
+                repeating.spawn(time_skipping::run(skipping, partitions));
+            }
+            Directory {
+                map: KnownMap(watch::Sender::new(setup.count.into())),
+                tokens: Tokens::new(&setup.token_key),
+                memory: Memory::new(&setup.config),
+                allowed_level: Arc::new(Mutex::new(setup.config.level)),
+                worker_streams,
+                task_queues: TaskQueues::default(),
+                code_mismatches: Arc::default(),
+                time_skipping,
+                hosted: RwLock::default(),
+                changing: tokio::sync::Mutex::default(),
+                _repeating: repeating,
+                setup,
+            }
         }))
     }
 
@@ -318,6 +328,16 @@ impl Partitions {
         &self.0.task_queues
     }
 
+    /// Returns the clocks of the task hubs, if this node skips time.
+    #[must_use]
+    pub fn time_skipping(&self) -> Option<&TimeSkipping> {
+        self.0.time_skipping.as_deref()
+    }
+
+    pub(crate) fn clock(&self) -> &dyn Clock {
+        &*self.0.setup.clock
+    }
+
     pub(crate) fn code_mismatches(&self) -> &CodeMismatches {
         &self.0.code_mismatches
     }
@@ -417,6 +437,7 @@ impl Directory {
             allowed_level: self.allowed_level.clone(),
             clock: setup.clock.clone(),
             time: Mutex::new(PartitionTime::new(stored, setup.clock.elapsed())),
+            time_skipping: self.time_skipping.clone(),
             randomness: setup.randomness.clone(),
             tokens: self.tokens.clone(),
             outbox_transport,

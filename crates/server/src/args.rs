@@ -271,6 +271,10 @@ pub struct DevArgs {
     #[arg(long, conflicts_with = "data")]
     pub ephemeral: bool,
 
+    /// Skip ahead to the next timer while a client waits and its task hub is idle, for tests. Requires --ephemeral
+    #[arg(long, requires = "ephemeral", conflicts_with_all = ["data", "nodes", "tls"])]
+    pub skip_time: bool,
+
     /// Number of nodes to run, each in its own process
     #[arg(long, value_name = "N", default_value_t = 1, conflicts_with = "ephemeral",
           value_parser = clap::value_parser!(u16).range(1..=9))]
@@ -552,6 +556,10 @@ mod tests {
             &["dev", "--ephemeral", "--data", "d"],
             &["dev", "--port", "8082"],
             &["server", "--ephemeral"],
+            &["dev", "--skip-time"],
+            &["dev", "--skip-time", "--data", "d"],
+            &["dev", "--skip-time", "--nodes", "3"],
+            &["server", "--skip-time"],
             &["dev", "--nodes", "0"],
             &["dev", "--nodes", "3", "--ephemeral"],
             &["server", "--nodes", "3"],

@@ -62,9 +62,11 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
         return dev_cluster::run(&loaded, args);
     }
     let data = if args.ephemeral {
-        DataPlace::Ephemeral
+        Data::Ephemeral {
+            skips_time: args.skip_time,
+        }
     } else {
-        DataPlace::Configured
+        Data::Configured
     };
     // With another gRPC port, this is probably a second node on the machine, which leaves the default port of SDKs to
     // the first.
@@ -97,7 +99,7 @@ pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
     }
     let ended = run(
         &loaded,
-        DataPlace::Configured,
+        Data::Configured,
         PlainGrpc::Off,
         args.with_parent,
         |_| {},
@@ -118,6 +120,13 @@ pub(crate) fn start_again() -> anyhow::Result<ExitCode> {
     Err(Command::new(program).arg0(name).args(arguments).exec()).context("cannot start again")
 }
 
+/// Where a node keeps its data. Only temporary data can skip time, because the clocks of task hubs are not stored.
+#[derive(Clone, Copy)]
+enum Data {
+    Configured,
+    Ephemeral { skips_time: bool },
+}
+
 /// Why a node has ended without an error.
 enum Ended {
     /// A signal has stopped it.
@@ -128,7 +137,7 @@ enum Ended {
 
 fn run(
     loaded: &Loaded,
-    data: DataPlace,
+    data: Data,
     plain_grpc: PlainGrpc,
     is_for_development: bool,
     announce: impl FnOnce(&Server),
@@ -146,6 +155,10 @@ fn run(
     if IS_UNOPTIMIZED && !is_for_development {
         tracing::info!("this build is unoptimized; {FULL_SPEED_ADVICE}");
     }
+    let (data, skips_time) = match data {
+        Data::Configured => (DataPlace::Configured, false),
+        Data::Ephemeral { skips_time } => (DataPlace::Ephemeral, skips_time),
+    };
     let setup = ServerSetup {
         // Nodes for development stop together, so there is no other node that clients could move to.
         linger: if is_for_development {
@@ -154,6 +167,7 @@ fn run(
             LINGER
         },
         expects_backup: !is_for_development,
+        skips_time,
         ..ServerSetup::of_process(loaded, data, plain_grpc)?
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()

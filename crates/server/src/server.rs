@@ -53,6 +53,8 @@ pub struct ServerSetup {
     pub close_timeout: Duration,
     /// Whether health notes that the cluster has no backup. One for development needs none.
     pub expects_backup: bool,
+    /// Whether task hubs have clocks that can run ahead. Only for a single node with temporary data.
+    pub skips_time: bool,
 }
 
 impl ServerSetup {
@@ -74,6 +76,7 @@ impl ServerSetup {
             linger: Duration::ZERO,
             close_timeout: CLOSE_TIMEOUT,
             expects_backup: false,
+            skips_time: false,
         })
     }
 }
@@ -103,10 +106,12 @@ impl Server {
         let mut data = setup.data.open(config, machine).await?;
         let (mut gateway, endpoints) = bound.open(config, &data, machine, setup.metrics).await?;
 
+        let mut components = Components::of(config, machine);
+        components.partition.skips_time = setup.skips_time;
         let node = NodeSetup {
             config,
             machine,
-            components: Components::of(config, machine),
+            components,
             readiness: &gateway.readiness,
         };
         let node = Node::start(node, &mut data, endpoints).await?;

@@ -50,6 +50,8 @@ export function headingOf({
       return ["Scheduled for later"];
     case "timer":
       return ["Waiting for a timer"];
+    case "clock":
+      return ["Time is not being skipped"];
     case "external-event":
       return ["Waiting for an event"];
     case "child":

@@ -19,6 +19,7 @@ import { clusterInWords, clusterProblems } from "../logic/problems";
 import { prefer, usePreference } from "../logic/preferences";
 import { titleOf } from "../logic/title";
 import { HubPauseNote } from "../queues/Pause";
+import { HubClockNote } from "./HubClockNote";
 import { Account } from "./Account";
 import { Mark } from "./Mark";
 import { Navigation } from "./Navigation";
@@ -63,6 +64,7 @@ export function Shell() {
       </aside>
       <main className="page" id="page" tabIndex={-1}>
         {path.startsWith("/hubs/") && <HubPauseNote key={hub} hub={hub} />}
+        {path.startsWith("/hubs/") && <HubClockNote hub={hub} />}
         <Outlet />
       </main>
       <Shortcuts open={open === "shortcuts"} onOpen={setOpen} />

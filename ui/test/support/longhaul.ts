@@ -21,7 +21,8 @@ export async function startLonghaul(
 ): Promise<Longhaul> {
   const data = mkdtempSync(join(tmpdir(), "longhaul-ui-"));
   const ports = ["--port", "0", "--dashboard-port", "0"];
-  const server = spawn(binary, ["dev", "--data", data, ...ports, "--with-parent", ...options], {
+  const place = options.includes("--ephemeral") ? [] : ["--data", data];
+  const server = spawn(binary, ["dev", ...place, ...ports, "--with-parent", ...options], {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...process.env, ...settings },
   });

@@ -14,10 +14,14 @@ export interface RealWorld {
 }
 
 /** Starts server, browser and worker. `texts` are those of test/real/worker.py; `null` starts no worker. */
-export async function openReal(texts: string[] | null = [], settings?: Record<string, string>): Promise<RealWorld> {
+export async function openReal(
+  texts: string[] | null = [],
+  settings?: Record<string, string>,
+  options?: string[],
+): Promise<RealWorld> {
   const binary = process.env.LONGHAUL_BIN;
   if (!binary) throw new Error("set LONGHAUL_BIN to the server binary under test");
-  const [server, browser] = await Promise.all([startLonghaul(binary, settings), launch()]);
+  const [server, browser] = await Promise.all([startLonghaul(binary, settings, options), launch()]);
   const worker = texts && startWorker(server.endpoint, texts);
   const endWorker = await worker?.catch(async (error: unknown) => {
     await Promise.all([server.close(), browser.close()]);

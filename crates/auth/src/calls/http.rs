@@ -74,6 +74,11 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}", NUMBERS),
     ("DELETE", "/api/v1/hubs/{hub}", own("delete")),
     ("POST", "/api/v1/hubs/{hub}/settings", own("change")),
+    (
+        "POST",
+        "/api/v1/hubs/{hub}/advance",
+        manage("advance clock"),
+    ),
     ("GET", "/api/v1/hubs/{hub}/backlog", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/load", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/versions", NUMBERS),
@@ -121,6 +126,11 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}/breakdown", READ),
     ("GET", "/api/v1/hubs/{hub}/attention", READ),
     ("GET", "/api/v1/hubs/{hub}/orchestrations/{id}/why", READ),
+    (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/completion",
+        READ,
+    ),
     ("GET", "/api/v1/hubs/{hub}/orchestrations/{id}/steps", READ),
     (
         "GET",

@@ -25,10 +25,13 @@ const REASON_MAX: usize = 200;
 const PAGE_MAX: usize = 200;
 
 /// A client of the HTTP API for one command.
+#[derive(Clone)]
 pub struct Api {
     client: HttpClient,
     url: String,
     credential: Option<String>,
+    /// How long one request may take.
+    timeout: Duration,
     /// The selected task hub.
     pub(crate) hub: String,
 }
@@ -51,9 +54,18 @@ impl Api {
         Ok(Self {
             client,
             credential: endpoint.credential().map(str::to_owned),
+            timeout: CALL_TIMEOUT,
             url: endpoint.url().trim_end_matches('/').to_owned(),
             hub: endpoint.task_hub().to_owned(),
         })
+    }
+
+    /// Returns a client for requests that the server holds for up to `wait` before it responds.
+    pub(crate) fn waiting(&self, wait: Duration) -> Self {
+        Self {
+            timeout: CALL_TIMEOUT.saturating_add(wait),
+            ..self.clone()
+        }
     }
 
     /// Returns the name of the task hub.
@@ -211,9 +223,9 @@ impl Api {
         let mut tries = 0;
         loop {
             let sent = self.send_once(&method, path, body.clone());
-            let sent = tokio::time::timeout(CALL_TIMEOUT, sent).await;
+            let sent = tokio::time::timeout(self.timeout, sent).await;
             let (status, wait, answer) = sent.unwrap_or_else(|_| {
-                let limit = humantime::format_duration(CALL_TIMEOUT);
+                let limit = humantime::format_duration(self.timeout);
                 Err(self.unreachable(&format!("no response within {limit}")))
             })?;
             if status == StatusCode::TOO_MANY_REQUESTS && tries < RETRIES_MAX {

@@ -1,9 +1,12 @@
-//! `longhaul hub`: lists, shows, creates, changes, pauses and deletes task hubs.
+//! `longhaul hub`: lists, shows, creates, changes, pauses and deletes task hubs, and advances their clocks.
+
+use std::time::Duration;
 
 use clap::Subcommand;
 use longhaul_auth::{HubPattern, Right};
 use longhaul_http_types::{
-    Confirmation, Hub, HubChange, HubCreation, HubList, OnCodeMismatch, PauseRequest, encoded,
+    ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, OnCodeMismatch,
+    PauseRequest, encoded,
 };
 use serde_json::json;
 
@@ -79,6 +82,26 @@ pub enum HubCommand {
     Resume {
         /// Task hub name
         name: String,
+        /// The server
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Move a task hub's clock forward in a test
+    ///
+    /// Requires a server started with `longhaul dev --ephemeral --skip-time`. The clock stops at each timer on the way until the
+    /// task hub has no work left, and the command returns when the task hub is idle at the target time.
+    Advance {
+        /// Task hub name
+        name: String,
+        /// How far to move the clock, such as `47h` or `30days`
+        #[arg(long, value_name = "DURATION", value_parser = longhaul_types::duration::parse)]
+        by: Duration,
+        /// Jump to the target immediately, even while work is in progress, so that a timeout can beat an activity
+        #[arg(long)]
+        no_wait: bool,
+        /// Fail if the clock has not reached the target after this much real time
+        #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = longhaul_types::duration::parse)]
+        timeout: Duration,
         /// The server
         #[command(flatten)]
         target: Target,
@@ -182,6 +205,24 @@ pub(super) async fn execute(
             let changed = Api::open(&target)?.post(&path, &json!({})).await?;
             queue::report(session, target.output, &changed, format!("{name}: active"))?;
         }
+        HubCommand::Advance {
+            name,
+            by,
+            no_wait,
+            timeout,
+            target,
+        } => {
+            let path = format!("{HUBS}/{}/advance", encoded(&name));
+            let request = ClockAdvance {
+                by: format!("{}ms", by.as_millis()),
+                no_wait,
+                timeout: Some(format!("{}ms", timeout.as_millis())),
+            };
+            let api = Api::open(&target)?.waiting(timeout);
+            let clock: HubClock = api.post(&path, &request).await?;
+            let text = format!("{name}: the clock is {}", offset(&clock));
+            session.say(target.output, shown(&clock, text))?;
+        }
         HubCommand::Delete { name, yes, target } => {
             if !yes {
                 let what = format!("delete every instance and entity of task hub {name}");
@@ -271,7 +312,27 @@ fn one(hub: &Hub, clock: &Clock) -> Document {
         .pause
         .as_ref()
         .map(|it| ("state", queue::tables::paused(it, clock)));
-    Document::facts(facts.into_iter().chain(pause).chain(settings(hub)))
+    let skipped = hub.clock.as_ref().map(|it| ("clock", offset(it)));
+    let facts = facts.into_iter().chain(pause).chain(skipped);
+    Document::facts(facts.chain(settings(hub)))
+}
+
+/// Describes how far a clock is ahead, in days and smaller units, because months and years have no fixed length.
+fn offset(clock: &HubClock) -> String {
+    let seconds = clock.offset_ms / 1_000;
+    let units = [
+        (seconds / 86_400, "d"),
+        (seconds / 3_600 % 24, "h"),
+        (seconds / 60 % 60, "m"),
+        (seconds % 60, "s"),
+    ];
+    let units = units.into_iter().filter(|(count, _)| *count > 0);
+    let text = String::from_iter(units.map(|(count, unit)| format!("{count}{unit} ")));
+    match clock.offset_ms {
+        0 => "at real time".to_owned(),
+        milliseconds @ 1..1_000 => format!("{milliseconds}ms ahead of real time"),
+        _ => format!("{text}ahead of real time"),
+    }
 }
 
 fn settings(hub: &Hub) -> impl Iterator<Item = (&'static str, String)> {

@@ -121,6 +121,12 @@ pub(super) async fn until(
                     if let Some(as_wanted) = goal.reached(instance.row.status) {
                         return Ok((instance, as_wanted));
                     }
+                    // Polling does not make a server skip time, because the dashboard polls too.
+                    if instance.skips_time == Some(true) && !matches!(goal, Goal::Started) {
+                        let completion = format!("{path}/completion");
+                        api.waiting(Duration::MAX).text(&completion).await?;
+                        continue;
+                    }
                 }
                 // Retry, because another node will take over soon.
                 Err(failure) if failure.kind == FailureKind::Unreachable && pause == interval => {}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables, trace};
-use longhaul_types::{Feature, HubId, span_targets};
+use longhaul_types::{Feature, HubId, Timestamp, span_targets};
 
 use super::{Dispatcher, Position};
 use crate::claimable::Claimable;
@@ -34,6 +34,8 @@ pub struct ClaimRequest<'a> {
     pub share: Share,
     /// The partition's time.
     pub now: Now,
+    /// The task hub's time, if the node has skipped some. Turns do not begin before it.
+    pub hub_time: Option<Timestamp>,
     /// Tells which other workers are connected.
     pub has_worker: HasWorker<'a>,
 }
@@ -284,7 +286,7 @@ impl Claim<'_> {
             self.tables,
             &item,
             early,
-            request.now,
+            (request.now, request.hub_time),
             worker,
             operations_max,
             token,

@@ -327,6 +327,7 @@ impl Fixture {
             kind,
             share,
             now: self.now.into(),
+            hub_time: None,
             has_worker: &|class, needed| self.worker_streams.has_worker(HUB, kind, class, needed),
         };
         let nonces = &mut self.nonce;

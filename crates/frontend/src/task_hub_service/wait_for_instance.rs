@@ -48,6 +48,9 @@ async fn wait(
     if key.id.is_entity() {
         return Ok(missing());
     }
+    let skipping = dependencies.router.partitions().time_skipping();
+    let skipping = skipping.filter(|_| until == WaitFor::Ended);
+    let _skipping = skipping.map(|it| it.begin_wait(&key));
     let client = dependencies.router.client(&key);
     tokio::select! {
         biased;

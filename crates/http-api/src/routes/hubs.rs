@@ -14,7 +14,7 @@ use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{Feature, HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
-use super::{Answer, Done, answer, overview};
+use super::{Answer, Done, answer, overview, time_skipping};
 use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
@@ -274,6 +274,7 @@ fn hub(
     } else {
         "[retention] in the configuration"
     };
+    let skipping = dashboard.router().partitions().time_skipping();
     Hub {
         summary: overview::summary(work, id, name.as_str(), counts),
         retention: retention(dashboard.hubs().retention(id), origin),
@@ -289,6 +290,7 @@ fn hub(
         overrides_on_code_mismatch: settings.has_own_on_code_mismatch.then_some(true),
         manageable: manages(dashboard, caller),
         pause: dashboard.queues(id).pause().map(crate::queues::pause),
+        clock: skipping.map(|it| time_skipping::clock(dashboard, it.offset(id))),
     }
 }
 

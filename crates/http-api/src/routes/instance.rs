@@ -119,6 +119,11 @@ pub(super) async fn get(
         history_events,
         recorded_rewinds,
         late_events: late.and_then(|it| render::late_events(it.kept, it.dropped)),
+        skips_time: dashboard
+            .router()
+            .partitions()
+            .time_skipping()
+            .map(|_| true),
         actions,
         cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),
         row: attention::rows(&dashboard, std::slice::from_ref(&view))

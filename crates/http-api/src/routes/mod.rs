@@ -22,6 +22,7 @@ mod past_rewinds;
 mod queues;
 mod runs;
 mod schedules;
+mod time_skipping;
 mod versions;
 mod work;
 mod workers;
@@ -85,6 +86,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(hubs::list, hubs::create))
         .routes(routes!(hubs::get, hubs::delete))
         .routes(routes!(hubs::change))
+        .routes(routes!(time_skipping::advance))
         .routes(routes!(hubs::names))
         .routes(routes!(workers::list))
         .routes(routes!(workers::get))
@@ -106,6 +108,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(instance::get))
         .routes(routes!(instance::payload))
         .routes(routes!(instance::why))
+        .routes(routes!(time_skipping::completion))
         .routes(routes!(instance::pending))
         .routes(routes!(instance::children))
         .routes(routes!(runs::steps))

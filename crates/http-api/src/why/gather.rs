@@ -21,7 +21,7 @@ use longhaul_types::{HubId, InstanceId, excerpt};
 use prost::Message;
 
 use super::limits::holders::{KnownHolders, instances_in, wanted};
-use super::{Call, Facts, explain, reason};
+use super::{Call, Facts, clock, explain, reason};
 use crate::history;
 use crate::queues::{self, QueueFacts};
 use crate::refusal::Refusal;
@@ -52,6 +52,26 @@ pub(crate) async fn instance(
     hub: &Hub,
     id: InstanceId,
 ) -> Result<Why, Refusal> {
+    let mut why = with_causes(dashboard, hub, id.clone()).await?;
+    let key = InstanceKey::new(hub.id, id);
+    let partitions = dashboard.router().partitions();
+    if partitions.time_skipping().is_some()
+        && let Ok(Some(view)) = dashboard.look_up(&key).await
+        && !view.status.is_terminal()
+        && let Some(status) = partitions.clock_status(&key)
+    {
+        let owner = status.obstacle.as_ref().and_then(clock::owner);
+        let of_owner = match owner.filter(|it| **it != key.id && !status.is_exhausted) {
+            Some(owner) => one(dashboard, hub, owner.clone(), None).await.ok(),
+            None => None,
+        };
+        let of_owner = of_owner.as_ref().map(|(why, _)| why);
+        clock::add(&mut why, &hub.name, &status, of_owner);
+    }
+    Ok(why)
+}
+
+async fn with_causes(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
     let state_limit = Some(dashboard.payload_limit(hub));
     let (mut why, name) = one(dashboard, hub, id.clone(), state_limit).await?;
     let mut next = awaited(&why);

@@ -8,6 +8,7 @@
 //!
 //! [`gather`] collects the facts, and [`explain`] interprets them.
 
+pub(crate) mod clock;
 mod code_mismatch;
 mod entity_failures;
 mod format;

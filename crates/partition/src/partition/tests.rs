@@ -9,6 +9,7 @@ mod large_records;
 mod memory;
 mod remote_streams;
 mod shares;
+mod time_skipping;
 mod waiting_work;
 
 use futures::{FutureExt, StreamExt};

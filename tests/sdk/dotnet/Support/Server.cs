@@ -39,9 +39,10 @@ public sealed class Server : IAsyncLifetime
     /// <summary>Starts the process, also again on the same data and port, and waits until it answers.</summary>
     public async ValueTask InitializeAsync()
     {
+        string[] data = Arguments.Contains("--ephemeral") ? [] : ["--data", Data];
         process = Process.Start("sh", [
             "-c", """log="$0"; exec "$@" >>"$log" 2>&1""", Log,
-            Binary(), "dev", "--data", Data, "--host", "127.0.0.1", "--port", $"{port}", "--dashboard-port", "0",
+            Binary(), "dev", .. data, "--host", "127.0.0.1", "--port", $"{port}", "--dashboard-port", "0",
             .. Arguments]);
         await Waiting.Until("the server answers", Answers);
     }

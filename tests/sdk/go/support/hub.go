@@ -46,8 +46,19 @@ type Tasks struct {
 // NewHub starts a server and connects a client to it, for one scenario, beside other scenarios.
 func NewHub(t *testing.T) *Hub {
 	t.Helper()
+	return newHub(t, false)
+}
+
+// NewSkippingHub does the same with a server that skips time.
+func NewSkippingHub(t *testing.T) *Hub {
+	t.Helper()
+	return newHub(t, true)
+}
+
+func newHub(t *testing.T, skipsTime bool) *Hub {
+	t.Helper()
 	t.Parallel()
-	server := StartServer(t)
+	server := startServer(t, skipsTime)
 	hub := &Hub{Calls: &Calls{}, Server: server, t: t}
 	hub.Client = client.NewTaskHubGrpcClient(hub.dial(hub.Calls), silence{})
 	return hub

@@ -34,6 +34,7 @@ type Server struct {
 	Address string
 
 	directory string
+	skipsTime bool
 	port      int
 	process   *exec.Cmd
 	ended     chan struct{}
@@ -43,8 +44,13 @@ type Server struct {
 // A server that did not survive the scenario fails it.
 func StartServer(t testing.TB) *Server {
 	t.Helper()
+	return startServer(t, false)
+}
+
+func startServer(t testing.TB, skipsTime bool) *Server {
+	t.Helper()
 	port := freePort(t)
-	server := &Server{Address: fmt.Sprintf("127.0.0.1:%d", port), directory: t.TempDir(), port: port}
+	server := &Server{Address: fmt.Sprintf("127.0.0.1:%d", port), directory: t.TempDir(), skipsTime: skipsTime, port: port}
 	server.Start(t)
 	t.Cleanup(func() {
 		select {
@@ -65,8 +71,13 @@ func (s *Server) Start(t testing.TB) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	s.process = exec.Command(binary(t), "dev", "--data", filepath.Join(s.directory, "data"),
-		"--port", strconv.Itoa(s.port), "--dashboard-port", "0")
+	arguments := []string{"dev", "--port", strconv.Itoa(s.port), "--dashboard-port", "0"}
+	if s.skipsTime {
+		arguments = append(arguments, "--ephemeral", "--skip-time")
+	} else {
+		arguments = append(arguments, "--data", filepath.Join(s.directory, "data"))
+	}
+	s.process = exec.Command(binary(t), arguments...)
 	// Longer than Deadline, so that a scenario fails if a stopped worker keeps its activities.
 	s.process.Env = append(os.Environ(), "LONGHAUL_WORK_ITEMS__CLOSED_STREAM_GRACE=10m")
 	s.process.Stdout, s.process.Stderr = log, log

@@ -222,12 +222,12 @@ class Hub {
  * What `shared` registers is served by one worker for the whole file; it takes nothing else.
  * Returns a proxy that stands for the hub once the scenarios run.
  */
-export function useHub(shared) {
+export function useHub(shared, serverOptions) {
   let server;
   let hub;
   let worker;
   before(async () => {
-    server = await startServer();
+    server = await startServer(serverOptions);
     hub = new Hub(server);
     if (shared) worker = await hub.startWorker({ workItemFilters: "auto", ...shared });
   });

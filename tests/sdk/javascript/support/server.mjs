@@ -67,11 +67,12 @@ function hello(address) {
 }
 
 /** A process of the server: its end, and whether that has come. */
-async function launch(directory, logPath, port, dashboardPort) {
+async function launch(directory, logPath, port, dashboardPort, skipTime) {
   const log = await open(logPath, "a");
+  const data = skipTime ? ["--ephemeral", "--skip-time"] : ["--data", path.join(directory, "data")];
   const process_ = spawn(
     binary(),
-    ["dev", "--data", path.join(directory, "data"), "--port", `${port}`, "--dashboard-port", `${dashboardPort}`],
+    ["dev", ...data, "--port", `${port}`, "--dashboard-port", `${dashboardPort}`],
     { stdio: ["ignore", log.fd, log.fd], detached: true },
   );
   const ended = new Promise((resolve) => process_.once("exit", resolve).once("error", resolve));
@@ -87,7 +88,7 @@ async function launch(directory, logPath, port, dashboardPort) {
  * Starts a server and returns `{ address, kill, start, stop, log }` once it answers. `kill` flushes nothing and tells
  * nobody; `start` then goes on with the same data and port; `stop` is for good; `log` reads what it has logged.
  */
-export async function startServer() {
+export async function startServer({ skipTime = false } = {}) {
   const directory = await mkdtemp(path.join(tmpdir(), "longhaul-scenarios-"));
   const logPath = path.join(directory, "server.log");
   const [port, dashboardPort] = [await freePort(), await freePort()];
@@ -106,7 +107,7 @@ export async function startServer() {
     await rm(directory, { recursive: true, force: true });
   };
   const start = async () => {
-    running = await launch(directory, logPath, port, dashboardPort);
+    running = await launch(directory, logPath, port, dashboardPort, skipTime);
     const deadline = Date.now() + READY_WITHIN_MS;
     for (;;) {
       try {

@@ -246,6 +246,17 @@ class Server:
             return "(no log)"
 
 
+class SkippingServer(Server):
+    """A `longhaul dev` process that skips time."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory, environment={"TMPDIR": str(directory)})
+
+    def command(self) -> list[str]:
+        return [str(binary()), "dev", "--ephemeral", "--skip-time", "--port", str(self.port),
+                "--dashboard-port", str(self.dashboard_port)]
+
+
 class ConfiguredServer(Server):
     """A `longhaul server` process, which reads the file `configuration`."""
 

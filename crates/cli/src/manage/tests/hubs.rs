@@ -41,3 +41,33 @@ async fn instances_are_counted_for_a_reader_and_on_a_server_without_rights() {
         assert!(ended.results.contains("3 running"), "{ended:?}");
     }
 }
+
+#[tokio::test]
+async fn the_clock_is_advanced_and_shown_with_its_offset() {
+    let clock = |ms: u64| json!({ "now": "2026-12-18T12:00:00.000Z", "offsetMs": ms });
+    let api = FakeApi::start().await;
+    api.answer(200, clock(47 * 3_600_000));
+    let ended = typed(&api, &["hub", "advance", "orders", "--by", "47h"]).await;
+    assert_eq!(
+        ended.results,
+        "orders: the clock is 1d 23h ahead of real time\n"
+    );
+    assert_eq!(
+        api.asked(),
+        [
+            r#"POST /api/v1/hubs/orders/advance {"by":"169200000ms","noWait":false,"timeout":"30000ms"}"#
+        ]
+    );
+    for (ms, expected) in [
+        (0, "at real time"),
+        (5, "5ms ahead"),
+        (61_500, "1m 1s ahead"),
+    ] {
+        let (api, mut hub) = (FakeApi::start().await, hub());
+        hub["clock"] = clock(ms);
+        api.answer(200, session("orders", "work"));
+        api.answer(200, hub);
+        let ended = typed(&api, &["hub", "get", "orders"]).await;
+        assert!(ended.results.contains(expected), "{ended:?}");
+    }
+}

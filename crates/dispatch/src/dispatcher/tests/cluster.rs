@@ -145,6 +145,7 @@ impl HostedPartition for Leader {
                 kind,
                 share,
                 now,
+                hub_time: None,
                 has_worker,
             };
             let served = it

@@ -58,6 +58,7 @@ fn an_abandoned_item_goes_to_another_stream_first() {
             kind,
             share,
             now: fixture.now.into(),
+            hub_time: None,
             has_worker: &|_, _| false,
         };
         let left = fixture

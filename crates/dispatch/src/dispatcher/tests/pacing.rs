@@ -174,6 +174,7 @@ fn a_fan_out_is_shared_unless_its_activities_are_known_to_be_short() {
                 ..Share::new(200, 1)
             },
             now: fixture.now.into(),
+            hub_time: None,
             has_worker: &|_, needed| needed == Extensions::NONE,
         };
         let (tables, mut claimed) = (&mut fixture.tables, VecDeque::new());

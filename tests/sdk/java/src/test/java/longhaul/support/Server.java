@@ -28,12 +28,23 @@ public final class Server implements AutoCloseable {
     private static final Duration STOP_WITHIN = Duration.ofSeconds(15);
 
     private final Path directory;
+    private final boolean skipsTime;
     private final int port = freePort();
     private final Thread killer = new Thread(this::kill);
     private volatile Process process;
 
     /** Starts a server; it answers when this returns. */
     public Server() {
+        this(false);
+    }
+
+    /** Starts a server that skips time. */
+    public static Server skippingTime() {
+        return new Server(true);
+    }
+
+    private Server(boolean skipsTime) {
+        this.skipsTime = skipsTime;
         try {
             directory = Files.createTempDirectory("longhaul-scenarios-");
         } catch (IOException error) {
@@ -57,9 +68,9 @@ public final class Server implements AutoCloseable {
 
     /** Starts the process again, on the same data and port. */
     public void start() {
-        var command = List.of(
-                binary().toString(), "dev", "--data", directory.resolve("data").toString(), "--host", "127.0.0.1",
-                "--port", Integer.toString(port), "--dashboard-port", "0");
+        var command = new ArrayList<>(List.of(
+                binary().toString(), "dev", "--host", "127.0.0.1", "--port", Integer.toString(port), "--dashboard-port", "0"));
+        command.addAll(skipsTime ? List.of("--ephemeral", "--skip-time") : List.of("--data", directory.resolve("data").toString()));
         try {
             process = new ProcessBuilder(command)
                     .redirectErrorStream(true)

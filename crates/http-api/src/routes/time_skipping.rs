@@ -1,0 +1,145 @@
+//! Routes that move the clock of a task hub, on a development server that skips time.
+
+use std::time::Duration;
+
+use axum::extract::{Path, State};
+use longhaul_http_types::{ClockAdvance, ErrorCode, HubClock, Phrase, phrase};
+use longhaul_partition::{AdvanceError, Obstacle, Pace, TimeSkipping, WaitFor};
+use longhaul_types::duration;
+
+use super::{Answer, Done, answer, instance};
+use crate::json::Body;
+use crate::refusal::Refusal;
+use crate::render;
+use crate::state::{Dashboard, Hub};
+use crate::why::clock::{describe, owner};
+
+/// Default for [`ClockAdvance::timeout`].
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Moves a task hub's clock forward, and responds when it has reached the target. Requires `longhaul dev --ephemeral --skip-time`.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/advance", tag = "hubs", params(("hub" = String, Path)),
+    request_body = ClockAdvance, responses((status = 200, body = HubClock)))]
+pub(super) async fn advance(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+    Body(request): Body<ClockAdvance>,
+) -> Answer<HubClock> {
+    let hub = dashboard.hub(&hub)?;
+    let by = parse(&request.by, "by")?;
+    let limit = request.timeout.as_deref().map(|it| parse(it, "timeout"));
+    let limit = limit.transpose()?.unwrap_or(TIMEOUT);
+    if limit.is_zero() {
+        return Err(Refusal::invalid("the timeout must be longer than zero").about("timeout"));
+    }
+    let object = format!(
+        "task hub {}: by {}",
+        hub.name,
+        humantime::format_duration(by)
+    );
+    crate::audit::notes().object("advance clock", object);
+    let skipping = enabled(&dashboard)?;
+    let pace = match request.no_wait {
+        true => Pace::Immediate,
+        false => Pace::Stepwise,
+    };
+    let before = skipping.offset(hub.id);
+    let advancing = tokio::time::timeout(limit, skipping.advance(hub.id, by, pace));
+    match until_stopped(&dashboard, advancing).await? {
+        Ok(Ok(offset)) => answer(clock(&dashboard, offset)),
+        Ok(Err(error @ AdvanceError::TooFar)) => Err(Refusal::invalid(error.to_string())
+            .about("by")
+            .hint("use a shorter duration, or another task hub")),
+        Ok(Err(error @ AdvanceError::WorkerClock)) => {
+            let message = format!("cannot advance the clock: {error}");
+            Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+                .hint("pass shorter durations to these orchestrations as input"))
+        }
+        Err(_) => {
+            let moved = skipping.offset(hub.id).saturating_sub(before);
+            Err(timed_out(&dashboard, &hub, (moved, by), limit))
+        }
+    }
+}
+
+/// Skips time until an instance has finished, like the wait calls of the SDKs. Requires `longhaul dev --ephemeral --skip-time`.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/completion", tag = "orchestrations",
+    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 204)))]
+pub(super) async fn completion(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+) -> Result<Done, Refusal> {
+    let (hub, key) = instance::key(&dashboard, &hub, &id)?;
+    let skipping = enabled(&dashboard)?;
+    instance::view(&dashboard, &hub, &key).await?;
+    let _skipping = skipping.begin_wait(&key);
+    let client = dashboard.router().client(&key);
+    until_stopped(&dashboard, client.wait(&key, WaitFor::Ended)).await??;
+    Ok(Done)
+}
+
+/// Describes a clock that is ahead of the real time by `offset`.
+pub(super) fn clock(dashboard: &Dashboard, offset: Duration) -> HubClock {
+    HubClock {
+        now: render::time(dashboard.timestamp() + offset),
+        offset_ms: u64::try_from(offset.as_millis()).unwrap_or(u64::MAX),
+    }
+}
+
+fn enabled(dashboard: &Dashboard) -> Result<&TimeSkipping, Refusal> {
+    let skipping = dashboard.router().partitions().time_skipping();
+    skipping.ok_or_else(|| {
+        Refusal::new(
+            ErrorCode::FailedPrecondition,
+            "this server does not skip time",
+        )
+        .hint("run your tests against `longhaul dev --ephemeral --skip-time`")
+    })
+}
+
+fn parse(text: &str, field: &str) -> Result<Duration, Refusal> {
+    duration::parse(text).map_err(|invalid| Refusal::invalid(invalid.to_string()).about(field))
+}
+
+async fn until_stopped<T>(
+    dashboard: &Dashboard,
+    waiting: impl Future<Output = T>,
+) -> Result<T, Refusal> {
+    let ended = dashboard.stopping().run_until_cancelled(waiting).await;
+    ended.ok_or_else(|| Refusal::new(ErrorCode::Unavailable, "the server is stopping"))
+}
+
+/// Explains an advance that has not ended in time.
+fn timed_out(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    (moved, by): (Duration, Duration),
+    limit: Duration,
+) -> Refusal {
+    let [moved, by, limit] =
+        [Duration::from_secs(moved.as_secs()), by, limit].map(humantime::format_duration);
+    let mut message = format!("the clock has advanced by {moved} of {by} within {limit}");
+    let obstacle = dashboard.router().partitions().clock_obstacle(hub.id);
+    if let Some(obstacle) = &obstacle {
+        message += &format!(", and is blocked because {}", describe(obstacle).plain());
+    }
+    let hint = match obstacle.as_ref().and_then(owner) {
+        Some(id) => phrase!(
+            "see {command}; to skip past unfinished work, pass --no-wait, or to wait longer, --timeout",
+            command = match obstacle {
+                Some(Obstacle::Operations(_)) => phrase!(
+                    "`longhaul entity why {id} --hub {hub}`",
+                    id = Phrase::name(id),
+                    hub = Phrase::name(&hub.name)
+                ),
+                _ => phrase!(
+                    "`longhaul instance why {id} --hub {hub}`",
+                    id = Phrase::name(id),
+                    hub = Phrase::name(&hub.name)
+                ),
+            }
+        ),
+        None => "advance the rest of the way with a longer --timeout".into(),
+    };
+    Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint)
+}

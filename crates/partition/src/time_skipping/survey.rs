@@ -1,0 +1,294 @@
+//! Finds out whether a task hub is idle, and which timers it has.
+//!
+//! A survey reads the records, because a work item stays there until its result is committed. That covers items that are queued,
+//! on disk, delayed, held, limited or leased. All partitions are locked together, so no message can pass between two reads.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_engine::dispatch::{turn_ready, will_be_suspended};
+use longhaul_engine::instance::{Activity, Timer};
+use longhaul_engine::lists::map;
+use longhaul_engine::{Entity, InstanceKey, TableFault, Tables};
+use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
+use parking_lot::MutexGuard;
+
+use crate::core::Core;
+use crate::partition::Partition;
+use crate::partitions::Partitions;
+
+/// Number of keys that are listed at a time.
+const PAGE_KEYS: usize = 64;
+
+/// Number of undelivered messages that are read for each target. If there are more, the task hub counts as busy.
+const MESSAGES_MAX: usize = 1_024;
+
+/// Number of an instance's timers among which [`longhaul_engine::Command::FireEarly`] searches. Later ones are found as these fire.
+const TIMERS_MAX: usize = 10_000;
+
+/// A reason why a task hub's clock cannot jump.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The task hub has a Durable Functions or Durable Task Framework worker, or an unfinished instance that one has run. These
+    /// workers use their own clock.
+    WorkerClock,
+    /// The instance has a turn to run.
+    Turn(InstanceId),
+    /// An activity has not finished.
+    Activity {
+        /// The instance that has called it.
+        instance: InstanceId,
+        /// Its name.
+        name: Arc<str>,
+    },
+    /// The entity has operations to run.
+    Operations(InstanceId),
+    /// A message is on its way to another partition.
+    Message,
+    /// A partition is starting, stopping or being split.
+    Partition,
+}
+
+/// How much of a task hub a survey reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// It ends at the first obstacle.
+    UntilBusy,
+    /// It reads all timers.
+    Full,
+}
+
+/// A timer that is due by its task hub's clock.
+#[derive(Clone, Debug)]
+pub(super) struct DueTimer {
+    /// Index of its partition in [`Surveyor::partitions`].
+    pub(super) partition: usize,
+    pub(super) key: InstanceKey,
+    pub(super) execution: ExecutionId,
+    pub(super) seq: u64,
+    pub(super) timer_id: i32,
+    pub(super) fire_at: Timestamp,
+}
+
+/// The state of a task hub at one moment.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    /// `None` if the task hub is idle.
+    pub(super) obstacle: Option<Obstacle>,
+    /// Whether all records were read. This is always so if the task hub is idle.
+    pub(super) is_complete: bool,
+    /// The timers that are due, in the order in which they fire.
+    pub(super) due: Vec<DueTimer>,
+    /// The earliest due time of all timers.
+    pub(super) first_timer: Option<Timestamp>,
+    /// The same without suspended instances, which a timer does not wake.
+    pub(super) first_waking_timer: Option<Timestamp>,
+    /// The awaited instances that skipping can bring closer to their end: they exist, have started, and are not suspended.
+    pub(super) running: BTreeSet<InstanceId>,
+}
+
+/// Access to all partitions while they are locked.
+pub(super) struct Surveyor<'a> {
+    pub(super) partitions: &'a [Partition],
+    /// The real time.
+    pub(super) real: Timestamp,
+    cores: Vec<MutexGuard<'a, Core>>,
+    hub: HubId,
+    has_worker_clock: bool,
+}
+
+/// Locks all partitions, and runs `act` before it releases them.
+pub(super) fn with_survey<R>(
+    partitions: &Partitions,
+    hub: HubId,
+    act: impl FnOnce(&mut Surveyor<'_>) -> R,
+) -> R {
+    let streams = partitions.worker_streams().streams(Some(hub));
+    let hosted = partitions.all_hosted();
+    // In the order of the ids. No other code holds two of these locks.
+    let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.core.lock()));
+    let mut surveyor = Surveyor {
+        partitions: &hosted,
+        real: partitions.clock().now(),
+        cores,
+        hub,
+        has_worker_clock: streams.iter().any(|it| it.spec.capabilities.computes_turns),
+    };
+    act(&mut surveyor)
+}
+
+impl Surveyor<'_> {
+    /// Surveys the task hub, whose clock is ahead by `offset`.
+    pub(super) fn survey(
+        &mut self,
+        (offset, depth): (Duration, Depth),
+        awaited: &BTreeSet<InstanceId>,
+    ) -> Survey {
+        let mut reader = Reader {
+            survey: Survey::default(),
+            hub: self.hub,
+            real: self.real,
+            now: self.real + offset,
+            depth,
+            awaited,
+        };
+        let count = self.cores.len();
+        let is_ready = |core: &MutexGuard<'_, Core>| {
+            core.leader.is_some() && usize::from(core.tables.partition().map.count()) <= count
+        };
+        if count == 0 || !self.cores.iter().all(is_ready) {
+            reader.block(Obstacle::Partition);
+            return reader.survey;
+        }
+        if self.has_worker_clock {
+            reader.block(Obstacle::WorkerClock);
+        }
+        // Records come first, because they name the work that a user may have to repair.
+        for reads_messages in [false, true] {
+            for (index, core) in self.cores.iter_mut().enumerate() {
+                let read = match reads_messages {
+                    false => reader.read_records(index, &mut core.tables),
+                    true => reader.read_messages(core),
+                };
+                if let Err(fault) = read {
+                    let shared = &self.partitions[index].shared;
+                    (shared.on_fault)(shared.id, fault);
+                    reader.block(Obstacle::Partition);
+                    return reader.survey;
+                }
+            }
+        }
+        let is_complete = !reader.has_enough();
+        let mut survey = reader.survey;
+        survey.is_complete = is_complete;
+        survey.due.sort_by_key(|it| (it.fire_at, it.seq));
+        survey
+    }
+}
+
+/// A survey in progress.
+struct Reader<'a> {
+    survey: Survey,
+    hub: HubId,
+    real: Timestamp,
+    /// The task hub's time.
+    now: Timestamp,
+    depth: Depth,
+    awaited: &'a BTreeSet<InstanceId>,
+}
+
+impl Reader<'_> {
+    fn block(&mut self, obstacle: Obstacle) {
+        if self.survey.obstacle.is_none() || obstacle == Obstacle::WorkerClock {
+            self.survey.obstacle = Some(obstacle);
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.depth == Depth::UntilBusy && self.survey.obstacle.is_some()
+    }
+
+    fn read_records(
+        &mut self,
+        partition: usize,
+        tables: &mut dyn Tables,
+    ) -> Result<(), TableFault> {
+        let mut after = InstanceKey::new(self.hub, InstanceId::trusted(""));
+        while !self.has_enough() {
+            let keys = tables.active(Some(&after), PAGE_KEYS)?;
+            for key in &keys {
+                if key.hub != self.hub || self.has_enough() {
+                    return Ok(());
+                }
+                if !key.id.is_entity() {
+                    self.read_instance(partition, tables, key)?;
+                } else if tables.entity(key)?.is_some_and(Entity::batch_ready) {
+                    self.block(Obstacle::Operations(key.id.clone()));
+                }
+            }
+            match keys.into_iter().nth(PAGE_KEYS - 1) {
+                Some(last) => after = last,
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn read_instance(
+        &mut self,
+        partition: usize,
+        tables: &mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<(), TableFault> {
+        let Some(instance) = tables.instance(key)? else {
+            return Ok(());
+        };
+        let (is_open, execution) = (!instance.status.is_terminal(), instance.execution.clone());
+        let is_running = is_open && instance.turns > 0 && !will_be_suspended(instance);
+        if is_open && instance.dialect.is_written_by_clients() {
+            // Its timers are in the real time.
+            self.block(Obstacle::WorkerClock);
+            return Ok(());
+        }
+        if turn_ready(instance, self.real) {
+            self.block(Obstacle::Turn(key.id.clone()));
+        }
+        if let Some((_, activity)) = map::first::<Activity>(tables, key, 1)?.pop() {
+            self.block(Obstacle::Activity {
+                instance: key.id.clone(),
+                name: activity.name,
+            });
+        }
+        if !is_open {
+            return Ok(());
+        }
+        if is_running && self.awaited.contains(&key.id) {
+            self.survey.running.insert(key.id.clone());
+        }
+        let (survey, now, mut count) = (&mut self.survey, self.now, 0);
+        map::visit(tables, key, |seq, timer: &Timer| {
+            let fire_at = timer.fire_at;
+            let earlier =
+                |first: Option<Timestamp>| Some(first.map_or(fire_at, |it| it.min(fire_at)));
+            survey.first_timer = earlier(survey.first_timer);
+            if is_running {
+                survey.first_waking_timer = earlier(survey.first_waking_timer);
+            }
+            if fire_at <= now {
+                survey.due.push(DueTimer {
+                    partition,
+                    key: key.clone(),
+                    execution: execution.clone(),
+                    seq,
+                    timer_id: timer.timer_id,
+                    fire_at,
+                });
+            }
+            count += 1;
+            match count < TIMERS_MAX {
+                true => ControlFlow::Continue(()),
+                false => ControlFlow::Break(()),
+            }
+        })
+    }
+
+    /// Looks for undelivered messages. A message counts as delivered only after its target has applied it.
+    fn read_messages(&mut self, core: &mut Core) -> Result<(), TableFault> {
+        let Core { tables, leader, .. } = core;
+        let Some(leader) = leader.as_ref().filter(|_| self.survey.obstacle.is_none()) else {
+            return Ok(());
+        };
+        for target in leader.outbox.keys() {
+            let after = leader.delivered.get(target).copied().unwrap_or(0);
+            let messages = tables.outbox(*target, after, MESSAGES_MAX)?;
+            if messages.len() == MESSAGES_MAX
+                || messages.iter().any(|(_, it)| it.target.hub == self.hub)
+            {
+                self.block(Obstacle::Message);
+            }
+        }
+        Ok(())
+    }
+}
