@@ -210,9 +210,12 @@ const BOLD: Style = Style::new().bold();
 pub(crate) fn style_of(word: &str) -> Style {
     let colour = match word.to_ascii_lowercase().as_str() {
         "completed" | "healthy" | "active" | "up" => AnsiColor::Green,
-        "failed" | "aborted" | "failure" | "critical" | "down" => AnsiColor::Red,
+        "failed" | "aborted" | "failure" | "critical" | "down" | "stopped" | "overdue"
+        | "cannot start" => AnsiColor::Red,
         "terminated" | "canceled" | "suspended" | "attention" | "warning" | "draining"
-        | "leaving" | "no worker" => AnsiColor::Yellow,
+        | "leaving" | "no worker" | "skipping runs" | "missed runs" | "duplicate id" => {
+            AnsiColor::Yellow
+        }
         "running" | "started" => AnsiColor::Cyan,
         _ => return Style::new(),
     };

@@ -1,31 +1,38 @@
-//! `longhaul schedule`: lists, creates and changes the schedules of the SDKs.
+//! `longhaul schedule`: lists, creates and changes cron schedules and the SDKs' interval schedules.
 
+mod tables;
+
+use std::cell::RefCell;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
-use longhaul_http_types::{InstanceRef, Page, Schedule, ScheduleRequest, Status, Time};
+use clap::{Args, Subcommand, ValueEnum};
+use longhaul_http_types::{
+    InstanceRef, Page, Schedule, ScheduleChange, ScheduleOperation, ScheduleOutcome,
+    ScheduleOverlap, ScheduleRequest, ScheduleSetting, Time,
+};
 use serde_json::json;
 
-use super::input::{Input, time};
+use super::input::{Input, tag, time};
 use super::{Api, Identified, Watched, shown};
-use crate::clock::Clock;
-use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
 use crate::target::WatchedHub;
-use crate::text::{coarse, one_line, or_dash};
+use crate::text::one_line;
+
+/// How long the server waits for a change to be applied. Only a busy worker takes longer, and the change then stays queued.
+const WAIT_SECONDS: u32 = 5;
 
 /// Subcommands of `longhaul schedule`.
 #[derive(Debug, Subcommand)]
 pub enum ScheduleCommand {
-    /// List schedules with their interval, recent runs and next run
+    /// List schedules with their status, recent runs and next run
     List(WatchedHub),
-    /// Show a schedule and its runs
+    /// Show a schedule with its problems and runs
     Get(Watched),
-    /// Create a schedule; requires --orchestration and --every
+    /// Create a schedule; requires --orchestration, and --cron or --every
     Create(SettingsArgs),
     /// Update a schedule
-    Set(SettingsArgs),
+    Set(UpdateArgs),
     /// Trigger a schedule immediately
     Run(Identified),
     /// Stop a schedule from starting orchestrations until you resume it
@@ -44,23 +51,67 @@ pub struct SettingsArgs {
     /// Name of the orchestration to start
     #[arg(long, value_name = "NAME")]
     orchestration: Option<String>,
-    /// Interval between runs, such as `10m` or `1d`
+    /// Cron expression in quotes, such as "0 6 * * MON-FRI"; with six fields, the first is seconds
+    #[arg(long, value_name = "EXPRESSION", conflicts_with = "every")]
+    cron: Option<String>,
+    /// Time zone of the cron expression, such as `Europe/Berlin` [default: UTC]
+    #[arg(long, value_name = "ZONE", conflicts_with = "every")]
+    time_zone: Option<String>,
+    /// Interval between runs, such as `10m` or `1d`; requires a worker with scheduled tasks enabled
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
     every: Option<Duration>,
     #[command(flatten)]
     input: Input,
-    /// Use this instance ID for every run, which prevents overlapping runs [default: the schedule ID and run time]
-    #[arg(long, value_name = "ID")]
-    instance_id: Option<String>,
-    /// Time of the first run: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: after one interval]
+    /// Orchestration version (cron only)
+    #[arg(long, conflicts_with = "every")]
+    version: Option<String>,
+    /// Tag to add to every run; can be repeated, and replaces all existing tags (cron only)
+    #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = tag, conflicts_with = "every")]
+    tags: Vec<(String, String)>,
+    /// Whether to skip or allow a run while the previous one is in progress (cron only) [default: skip]
+    #[arg(long, value_name = "POLICY", conflicts_with = "every")]
+    overlap: Option<Overlap>,
+    /// How late a run can still start after an outage (cron only) [default: 24h]
+    #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, conflicts_with = "every")]
+    catch_up: Option<Duration>,
+    /// When to start: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now, or after one interval]
     #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     start: Option<String>,
-    /// When to stop and delete the schedule
+    /// When to stop; an interval schedule then deletes itself
     #[arg(long, value_name = "TIME", value_parser = crate::typed::maybe_duration)]
     end: Option<String>,
-    /// Whether to run immediately if the start time is in the past
+    /// Use this instance ID for every run, which prevents overlapping runs (interval only) [default: the schedule ID and run time]
+    #[arg(long, value_name = "ID")]
+    instance_id: Option<String>,
+    /// Whether to run immediately if the start time is in the past (interval only)
     #[arg(long, value_name = "BOOL")]
     start_if_late: Option<bool>,
+}
+
+/// The settings of a schedule to change or remove.
+#[derive(Debug, Args)]
+pub struct UpdateArgs {
+    #[command(flatten)]
+    settings: SettingsArgs,
+    /// Settings to remove, separated by commas (cron only)
+    #[arg(long, value_name = "SETTING", value_delimiter = ',')]
+    clear: Vec<Setting>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Overlap {
+    Skip,
+    Allow,
+}
+
+/// An optional setting, named like its option.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Setting {
+    Input,
+    Version,
+    Tags,
+    Start,
+    End,
 }
 
 impl SettingsArgs {
@@ -70,13 +121,53 @@ impl SettingsArgs {
             id: None,
             orchestration: self.orchestration.clone(),
             interval_seconds: self.every.map(|it| it.as_secs_f64()),
+            cron: self.cron.clone(),
+            time_zone: self.time_zone.clone(),
             input_text: self.input.text()?,
+            version: self.version.clone(),
+            tags: (!self.tags.is_empty()).then(|| self.tags.iter().cloned().collect()),
+            overlap: self.overlap.map(|it| match it {
+                Overlap::Skip => ScheduleOverlap::Skip,
+                Overlap::Allow => ScheduleOverlap::Allow,
+            }),
+            catch_up_seconds: self.catch_up.map(|it| it.as_secs_f64()),
             orchestration_instance_id: self.instance_id.clone(),
             start_at: at(&self.start)?,
             end_at: at(&self.end)?,
             start_immediately_if_late: self.start_if_late,
-            ..ScheduleRequest::default()
+            clear: None,
         })
+    }
+
+    fn creation(&self, now: Time) -> Result<ScheduleRequest, Failure> {
+        if self.orchestration.is_none() || (self.cron.is_none() && self.every.is_none()) {
+            return Err(Failure::mistyped(
+                "a new schedule needs --orchestration, and either --cron or --every",
+            ));
+        }
+        Ok(ScheduleRequest {
+            id: Some(self.named.id.clone()),
+            ..self.request(now)?
+        })
+    }
+}
+
+impl UpdateArgs {
+    fn request(&self, now: Time) -> Result<ScheduleRequest, Failure> {
+        let mut request = self.settings.request(now)?;
+        if self.clear.contains(&Setting::Tags) {
+            // New tags replace the old ones anyway.
+            request.tags.get_or_insert_default();
+        }
+        let cleared = Vec::from_iter(self.clear.iter().filter_map(|it| match it {
+            Setting::Input => Some(ScheduleSetting::Input),
+            Setting::Version => Some(ScheduleSetting::Version),
+            Setting::Start => Some(ScheduleSetting::StartAt),
+            Setting::End => Some(ScheduleSetting::EndAt),
+            Setting::Tags => None,
+        }));
+        request.clear = (!cleared.is_empty()).then_some(cleared);
+        Ok(request)
     }
 }
 
@@ -84,66 +175,69 @@ pub(super) async fn execute(
     command: ScheduleCommand,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    match command {
-        ScheduleCommand::List(target) => list(target, session).await,
-        ScheduleCommand::Get(watched) => watched.show("schedules", None, one, session).await,
-        ScheduleCommand::Run(named) => run(named, session).await,
+    let now = session.now();
+    let none = ScheduleRequest::default();
+    let (operation, request, named) = match command {
+        ScheduleCommand::List(target) => return list(target, session).await,
+        ScheduleCommand::Get(watched) => {
+            return watched.show("schedules", None, tables::one, session).await;
+        }
+        ScheduleCommand::Run(named) => return run(named, session).await,
         ScheduleCommand::Create(args) => {
-            if args.orchestration.is_none() || args.every.is_none() {
-                return Err(Failure::new(
-                    FailureKind::Mistyped,
-                    "a new schedule needs --orchestration and --every",
-                ));
-            }
-            let id = Some(args.named.id.clone());
-            let request = ScheduleRequest {
-                id,
-                ..args.request(session.now())?
-            };
-            ask(&args.named, "creation", &["schedules"], &request, session).await
+            (ScheduleOperation::Create, args.creation(now)?, args.named)
         }
-        ScheduleCommand::Set(args) => {
-            let request = args.request(session.now())?;
-            ask(
-                &args.named,
-                "change",
-                &["schedules", &args.named.id],
-                &request,
-                session,
-            )
-            .await
-        }
-        ScheduleCommand::Pause(named) => act(&named, "pause", session).await,
-        ScheduleCommand::Resume(named) => act(&named, "resume", session).await,
-        ScheduleCommand::Delete(named) => act(&named, "delete", session).await,
-    }
+        ScheduleCommand::Set(args) => (
+            ScheduleOperation::Update,
+            args.request(now)?,
+            args.settings.named,
+        ),
+        ScheduleCommand::Pause(named) => (ScheduleOperation::Pause, none, named),
+        ScheduleCommand::Resume(named) => (ScheduleOperation::Resume, none, named),
+        ScheduleCommand::Delete(named) => (ScheduleOperation::Delete, none, named),
+    };
+    change(&named, operation, &request, session).await
 }
 
-/// Requests an action that has a route of its own and no settings.
-async fn act(
+/// Requests a change and prints its outcome. A change that is still queued counts as a success, because it is stored durably
+/// and workers may be scaled to zero.
+async fn change(
     named: &Identified,
-    action: &str,
-    session: &mut Session<'_>,
-) -> Result<Outcome, Failure> {
-    let path = ["schedules", &named.id, action];
-    ask(named, action, &path, &ScheduleRequest::default(), session).await
-}
-
-/// Sends a request that a worker carries out later.
-async fn ask(
-    named: &Identified,
-    action: &str,
-    path: &[&str],
+    operation: ScheduleOperation,
     request: &ScheduleRequest,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&named.target)?;
-    let asked: InstanceRef = api.post(&api.in_hub(path), request).await?;
-    let table = format!(
-        "{}: {action} requested; a worker will carry it out",
-        one_line(&named.id)
-    );
-    session.say(named.target.target.output, shown(&asked, table))?;
+    let (id, verb) = (named.id.as_str(), tables::verb(operation));
+    let path = match operation {
+        ScheduleOperation::Create => api.in_hub(&["schedules"]),
+        ScheduleOperation::Update => api.in_hub(&["schedules", id]),
+        ScheduleOperation::Pause | ScheduleOperation::Resume | ScheduleOperation::Delete => {
+            api.in_hub(&["schedules", id, verb])
+        }
+    };
+    // Release 0.4 ignores the parameter and reports no outcome, which reads as queued.
+    let path = format!("{path}?wait={WAIT_SECONDS}");
+    let change: ScheduleChange = api.post(&path, request).await?;
+    if let Some(warning) = &change.warning {
+        session.tell(format!("warning: {}", one_line(warning)));
+    }
+    let reason = |default| one_line(change.reason.as_deref().unwrap_or(default));
+    let id = one_line(id);
+    let table = match change.outcome {
+        ScheduleOutcome::Applied => {
+            tables::applied(&id, operation, change.schedule.as_ref(), &session.clock())
+        }
+        ScheduleOutcome::Queued => {
+            let reason = reason("a worker will apply it");
+            format!("{id}: {verb} queued; {reason}").into()
+        }
+        ScheduleOutcome::Rejected => {
+            let reason = reason("the worker rejected the change");
+            let message = format!("cannot {verb} schedule {id}: {reason}");
+            return Err(Failure::new(FailureKind::Refused, message));
+        }
+    };
+    session.say(named.target.target.output, shown(&change, table))?;
     Ok(Outcome::Done)
 }
 
@@ -157,128 +251,22 @@ async fn run(named: Identified, session: &mut Session<'_>) -> Result<Outcome, Fa
     Ok(Outcome::Done)
 }
 
-fn one(schedule: &Schedule, clock: &Clock) -> Document {
-    let at = |time: Option<Time>| time.map(|it| clock.time(it)).unwrap_or_default();
-    let mut document = Document::facts([
-        ("schedule", schedule.id.clone()),
-        ("status", status(schedule)),
-        ("starts", schedule.orchestration.clone()),
-        ("every", interval(schedule)),
-        (
-            "input",
-            schedule
-                .orchestration_input
-                .as_ref()
-                .map(|it| it.text.clone())
-                .unwrap_or_default(),
-        ),
-        ("from", at(schedule.start_at)),
-        ("until", at(schedule.end_at)),
-        ("next run", at(schedule.next_run_at)),
-    ]);
-    let rows = schedule.runs.iter().flatten().map(|run| {
-        vec![
-            run.instance_id.clone(),
-            run.status.name().to_owned(),
-            clock.age(run.created_at),
-            or_dash(run.cause.as_deref()),
-        ]
-    });
-    let fit = Fit {
-        optional: &["AGE"],
-        names: &[],
-        sentence: Some("CAUSE"),
-    };
-    document.push("\n");
-    document.push(Document::table(
-        &["RUN", "STATUS", "AGE", "CAUSE"],
-        rows.collect(),
-        fit,
-    ));
-    document
-}
-
-fn status(schedule: &Schedule) -> String {
-    match schedule.external {
-        Some(true) => "Stored externally".to_owned(),
-        _ => format!("{:?}", schedule.status),
-    }
-}
-
-fn interval(schedule: &Schedule) -> String {
-    if schedule.external == Some(true) {
-        return "-".to_owned();
-    }
-    coarse(Duration::try_from_secs_f64(schedule.interval_seconds).unwrap_or_default())
-}
-
-/// Returns how the last runs of a schedule have ended.
-fn outcomes(schedule: &Schedule) -> String {
-    let runs = schedule.runs.as_deref().unwrap_or_default();
-    match runs.iter().filter(|it| it.status == Status::Failed).count() {
-        _ if runs.is_empty() => "-".to_owned(),
-        0 => format!("none of {} failed", runs.len()),
-        failed => format!("{failed} of {} failed", runs.len()),
-    }
-}
-
+/// Prints the table, and then the problems on standard error, so that scripts get one line per schedule.
 async fn list(
     WatchedHub { watch, target }: WatchedHub,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&target)?;
+    let path = api.in_hub(&["schedules"]);
+    let notes = RefCell::new(Vec::new());
     let look = async |clock| {
-        let found = find(&api).await?;
-        let table = table(&found, &clock);
-        Ok(shown(&found, table))
+        let found: Page<Schedule> = api.pages(&path, &[("runs", "true")], 0).await?;
+        notes.replace(tables::problem_notes(&found.items));
+        Ok(shown(&found, tables::list(&found.items, &clock)))
     };
     session.show(target.target.output, watch, look).await?;
-    Ok(Outcome::Done)
-}
-
-/// Reads all schedules, page by page.
-async fn find(api: &Api) -> Result<Page<Schedule>, Failure> {
-    let path = api.in_hub(&["schedules"]);
-    let mut found: Page<Schedule> = api.get(&path, &[("runs", "true")]).await?;
-    while let Some(cursor) = found.next.take() {
-        let page: Page<Schedule> = api
-            .get(&path, &[("runs", "true"), ("cursor", &cursor)])
-            .await?;
-        found.items.extend(page.items);
-        found.next = page.next;
+    for note in notes.take() {
+        session.tell(note);
     }
-    Ok(found)
-}
-
-fn table(found: &Page<Schedule>, clock: &Clock) -> Document {
-    let ago = |time: Option<Time>| time.map_or("-".to_owned(), |time| clock.age(time));
-    let rows = found.items.iter().map(|schedule| {
-        vec![
-            schedule.id.clone(),
-            schedule.orchestration.clone(),
-            status(schedule),
-            interval(schedule),
-            ago(schedule.last_run_at),
-            ago(schedule.next_run_at),
-            outcomes(schedule),
-        ]
-    });
-    let heading = [
-        "SCHEDULE",
-        "STARTS",
-        "STATUS",
-        "EVERY",
-        "LAST",
-        "NEXT",
-        "LAST RUNS",
-    ];
-    Document::table(
-        &heading,
-        rows.collect(),
-        Fit {
-            optional: &["LAST", "EVERY", "STARTS", "NEXT"],
-            names: &["STARTS"],
-            sentence: None,
-        },
-    )
+    Ok(Outcome::Done)
 }

@@ -7,6 +7,7 @@ mod queues;
 mod reading;
 mod removed;
 mod rewinds;
+mod schedules;
 mod selecting;
 mod server;
 mod tail;

@@ -238,7 +238,7 @@ async fn changing_commands_send_the_right_requests() {
         (
             "schedule pause nightly",
             instance,
-            format!("{in_hub}/schedules/nightly/pause {{}}"),
+            format!("{in_hub}/schedules/nightly/pause?wait=5 {{}}"),
         ),
         (
             "batch cancel b1",
