@@ -330,6 +330,14 @@ export const schedule = (hub: string, id: string) =>
     refetchInterval: every(SOON),
   });
 
+export const cronPreview = (hub: string, query: { cron: string; timeZone: string; startAt?: string; endAt?: string }) =>
+  queryOptions({
+    queryKey: [hub, "cron-preview", query],
+    queryFn: ({ signal }) => get<api.CronPreview>(path("hubs", hub, "cron-preview"), query, signal),
+    placeholderData: keepPreviousData,
+    gcTime: 0,
+  });
+
 /** Sessions in order of ids. */
 export const agentSessions = (hub: string) =>
   infiniteQueryOptions({

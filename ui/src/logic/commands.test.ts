@@ -16,6 +16,7 @@ test.each([
   ["longhaul batch create --op rewind --root -q a-", { to: LIST, search: { q: "a-", children: false } }],
   ["longhaul queue resume mail --hub other", { to: "/hubs/other/queues/mail" }],
   ["longhaul backlog", { to: "/hubs/shop/workers" }],
+  ["longhaul schedule pause nightly --hub other", { to: "/hubs/other/schedules/nightly" }],
   ["longhaul cluster health", { to: "/cluster" }],
   ["longhaul instance why ID", undefined],
   ["longhaul cluster unseal", undefined],

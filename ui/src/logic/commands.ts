@@ -59,6 +59,8 @@ export function placeOf(line: string, hub = "default"): Place | undefined {
     case "queue":
       // `queue set` may name a task queue that does not exist yet.
       return { to: id && verb !== "set" ? at("queues", id) : at("queues") };
+    case "schedule":
+      return { to: id && verb !== "create" ? at("schedules", id) : at("schedules") };
     case "backlog":
     case "worker":
       return { to: at("workers") };

@@ -1,10 +1,11 @@
-/** The list of schedules, which the SDKs store in entities. */
+/** The list of cron schedules and interval schedules. */
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
 import { useMemo, useState } from "react";
 import { schedules } from "../api/queries";
 import type { Schedule } from "../api/types";
+import { addressOf, statusOf } from "../logic/schedules";
 import { interval } from "../logic/time";
 import { Button, ChangeButton } from "../parts/Button";
 import { type Column, DataTable } from "../parts/DataTable";
@@ -23,6 +24,9 @@ export function SchedulesPage() {
   const query = useQuery(schedules(hub, cursor));
   const [asked, setAsked] = useState<Asked>();
   const [creating, setCreating] = useState(false);
+  // A schedule is not listed until a worker has created it.
+  const [queued, setQueued] = useState<string>();
+  if (query.data?.items.some(({ id }) => id === queued)) setQueued(undefined);
   const columns = useMemo(() => scheduleColumns(hub, setAsked), [hub]);
   return (
     <>
@@ -33,18 +37,25 @@ export function SchedulesPage() {
           New schedule…
         </ChangeButton>
       </header>
+      {queued !== undefined && (
+        <p className="note wrap" role="status">
+          The schedule {queued} will appear once a worker has created it.
+        </p>
+      )}
       <Loaded query={query}>
         {({ items, next }) =>
           items.length === 0 && !next ? (
-            <p className="empty soft">There are no schedules yet. They need a worker with scheduled tasks enabled.</p>
+            <p className="empty soft">
+              There are no schedules yet. Create one to start an orchestration at regular times, in any SDK.
+            </p>
           ) : (
             <>
               <DataTable
                 label="Schedules"
-                narrow={[["id", "status"], "interval", "next"]}
+                narrow={[["id", "status"], "when", "next"]}
                 columns={columns}
                 rows={items}
-                rowKey={(schedule) => schedule.id}
+                rowKey={(schedule) => schedule.entityId}
               />
               {(next || cursor) && (
                 <div className="pager">
@@ -57,7 +68,7 @@ export function SchedulesPage() {
           )
         }
       </Loaded>
-      {creating && <ScheduleForm hub={hub} onClose={() => setCreating(false)} />}
+      {creating && <ScheduleForm hub={hub} onQueued={setQueued} onClose={() => setCreating(false)} />}
       {asked && <ScheduleDialog hub={hub} {...asked} onClose={() => setAsked(undefined)} />}
     </>
   );
@@ -69,16 +80,16 @@ function scheduleColumns(hub: string, ask: (asked: Asked) => void): Column<Sched
       id: "id",
       title: "Schedule",
       value: (schedule) => schedule.id,
-      cell: ({ id }) => (
-        <Link to="/hubs/$hub/schedules/$id" params={{ hub, id }} className="row-link" data-row>
-          {id}
+      cell: (schedule) => (
+        <Link to="/hubs/$hub/schedules/$id" params={{ hub, id: addressOf(schedule) }} className="row-link" data-row>
+          {schedule.id}
         </Link>
       ),
     },
     {
       id: "status",
       title: "Status",
-      value: (schedule) => `${schedule.status} ${failuresInRow(schedule)}`,
+      value: (schedule) => `${statusOf(schedule)} ${failuresInRow(schedule)}`,
       cell: (schedule) => <ScheduleState schedule={schedule} />,
     },
     {
@@ -89,10 +100,19 @@ function scheduleColumns(hub: string, ask: (asked: Asked) => void): Column<Sched
       cell: (schedule) => schedule.orchestration,
     },
     {
-      id: "interval",
-      title: "Interval",
-      value: (schedule) => schedule.intervalSeconds,
-      cell: (schedule) => (schedule.external ? "–" : interval(schedule.intervalSeconds)),
+      id: "when",
+      title: "When",
+      value: ({ cron, intervalSeconds }) => cron?.expression ?? String(intervalSeconds).padStart(12, "0"),
+      cell: ({ cron, external, intervalSeconds }) =>
+        cron ? (
+          <>
+            <code>{cron.expression}</code> <span className="soft">{cron.timeZone}</span>
+          </>
+        ) : external ? (
+          "–"
+        ) : (
+          interval(intervalSeconds)
+        ),
     },
     {
       id: "runs",
@@ -104,7 +124,7 @@ function scheduleColumns(hub: string, ask: (asked: Asked) => void): Column<Sched
       id: "next",
       title: "Next run",
       value: (schedule) => schedule.nextRunAt,
-      cell: (schedule) => <Next at={schedule.nextRunAt} />,
+      cell: (schedule) => <Next schedule={schedule} />,
     },
     {
       id: "actions",

@@ -4,8 +4,10 @@ import { useNavigate } from "@tanstack/react-router";
 import { change, path } from "../api/client";
 import type { InstanceRef, Schedule } from "../api/types";
 import { command } from "../logic/cli";
+import { addressOf } from "../logic/schedules";
 import { ChangeButton } from "../parts/Button";
 import { FormDialog } from "../parts/Dialog";
+import { changeSchedule } from "./change";
 import { ScheduleForm } from "./ScheduleForm";
 
 type Verb = "run" | "pause" | "resume" | "delete";
@@ -72,10 +74,14 @@ function Confirmation({
   onClose: () => void;
 }) {
   const [title, means] = MEANS[verb];
+  const address = addressOf(schedule);
   const client = useQueryClient();
   const navigate = useNavigate();
   const act = useMutation({
-    mutationFn: () => change<InstanceRef>("POST", path("hubs", hub, "schedules", schedule.id, verb)),
+    mutationFn: (): Promise<InstanceRef> =>
+      verb === "run"
+        ? change("POST", path("hubs", hub, "schedules", address, verb))
+        : changeSchedule(hub, [address, verb]),
     onSuccess: async ({ instanceId: id }) => {
       if (verb === "run") await navigate({ to: "/hubs/$hub/orchestrations/$id", params: { hub, id } });
       if (verb === "delete") await navigate({ to: "/hubs/$hub/schedules", params: { hub } });
@@ -90,12 +96,13 @@ function Confirmation({
       danger={verb === "delete"}
       busy={act.isPending}
       error={act.error}
-      command={command(`schedule ${verb}`, [schedule.id], { hub })}
+      command={command(`schedule ${verb}`, [address], { hub })}
       onSubmit={() => act.mutate()}
       onClose={onClose}
     >
       <p className="soft">
-        {means} {verb !== "run" && "A worker with scheduled tasks applies the change, so it may take a moment."}
+        {means}{" "}
+        {verb !== "run" && !schedule.cron && "The change stays queued until a worker with scheduled tasks applies it."}
       </p>
     </FormDialog>
   );

@@ -1,6 +1,7 @@
-/** The last runs of a schedule, and its next one. */
+/** The status of a schedule, its last runs and its next ones. */
 import { Link } from "@tanstack/react-router";
 import type { Schedule } from "../api/types";
+import { inTimeZone, isCritical, statusOf } from "../logic/schedules";
 import { Hint } from "../parts/Button";
 import { Sign, toneOf } from "../parts/Status";
 import { Time } from "../parts/Time";
@@ -13,18 +14,37 @@ export function failuresInRow({ runs = [] }: Schedule): number {
   return good < 0 ? ended.length : good;
 }
 
-/** The status, and whether its runs fail. */
+/** The status or the most serious problem, whether the runs fail, and the last change that is still queued. */
 export function ScheduleState({ schedule }: { schedule: Schedule }) {
   const failures = failuresInRow(schedule);
-  const isActive = schedule.status === "Active";
-  const tone = !isActive ? "suspended" : failures > 0 ? "failed" : "running";
+  const status = statusOf(schedule);
+  const queued = schedule.queuedChanges?.at(-1);
+  const problem = schedule.problems?.[0];
+  const isIdle = schedule.status !== "Active" || status === "Ended";
+  const isFailing = failures > 0 || (problem && isCritical(problem.kind));
+  const tone = isIdle ? "suspended" : isFailing ? "failed" : problem ? "warn" : "running";
   return (
-    <span className="pill" data-tone={tone}>
+    <span className="pill" data-tone={tone} title={problem?.what}>
       <Sign tone={tone} />
-      {schedule.external ? "Stored externally" : schedule.status}
+      {status}
       {failures > 0 && (failures === 1 ? ", last run failed" : `, last ${failures} failed`)}
+      {queued && `, ${queued} queued`}
     </span>
   );
+}
+
+/** Run times in the time zone of a cron schedule. With `short`, only the tooltip has the UTC offset. */
+export function Upcoming({ times, timeZone, short = false }: { times: string[]; timeZone: string; short?: boolean }) {
+  return times.map((at) => {
+    const text = inTimeZone(at, timeZone);
+    return (
+      <div key={at} className="soft">
+        <time dateTime={at} title={text}>
+          {short ? text.replace(/( UTC|[+-]\d\d:\d\d)$/, "") : text}
+        </time>
+      </div>
+    );
+  });
 }
 
 export function RunSigns({ hub, schedule: { runs = [] } }: { hub: string; schedule: Schedule }) {
@@ -49,11 +69,13 @@ export function RunSigns({ hub, schedule: { runs = [] } }: { hub: string; schedu
 /** Delay after which a due run is shown as late, in milliseconds. Workers may need a few seconds to start it. */
 const LATE = 10_000;
 
-export function Next({ at }: { at: string | undefined }) {
+export function Next({ schedule: { nextRunAt: at, status, problems = [] } }: { schedule: Schedule }) {
   const late = useNow(at !== undefined) - Date.parse(at ?? "") > LATE;
-  if (!late) return <Time at={at} />;
+  if (!late || status !== "Active") return <Time at={at} />;
   return (
-    <Hint text="This run is late. Check that a worker with scheduled tasks is connected.">
+    <Hint
+      text={problems[0] ? "This run is late. The schedule’s page shows the cause and the fix." : "This run is late."}
+    >
       <span className="failed" tabIndex={0} role="note">
         due <Time at={at} />
       </span>

@@ -1,98 +1,95 @@
 /** The dialog that creates a schedule, or changes its settings. */
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import { change, path } from "../api/client";
-import { names } from "../api/queries";
-import type { Schedule, ScheduleRequest } from "../api/types";
-import { command, inputOptions } from "../logic/cli";
+import { ApiError } from "../api/client";
+import { cronPreview, names } from "../api/queries";
+import type { Schedule } from "../api/types";
+import { command } from "../logic/cli";
 import { usePreference } from "../logic/preferences";
-import { absolute, timeOfField } from "../logic/time";
-import { FormDialog } from "../parts/Dialog";
+import {
+  addressOf,
+  fieldsOf,
+  obstacleOf,
+  optionsOf,
+  requestOf,
+  type ScheduleFields,
+  timeOf,
+  type Unit,
+  UNITS,
+} from "../logic/schedules";
+import { readTags } from "../logic/tags";
+import { Button } from "../parts/Button";
+import { Dialog, FormDialog } from "../parts/Dialog";
+import { ErrorNote } from "../parts/ErrorNote";
 import { ChoiceField, JsonField, TextField } from "../parts/Field";
+import { Prose } from "../parts/Prose";
 import { TimeField } from "../parts/TimeField";
+import { useSettled } from "../parts/useSettled";
+import { changeSchedule } from "./change";
+import { Upcoming } from "./Runs";
 
-const UNITS = { days: 86_400, hours: 3_600, minutes: 60, seconds: 1 };
-type Unit = keyof typeof UNITS;
+const UNIT_CHOICES = (Object.keys(UNITS) as Unit[]).map((unit) => [unit, unit] as const);
+const ZONES = [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])];
 
-/** Without `schedule`, it creates one. */
-export function ScheduleForm({ hub, schedule, onClose }: { hub: string; schedule?: Schedule; onClose: () => void }) {
+type Bind = <K extends keyof ScheduleFields>(
+  key: K,
+) => { value: ScheduleFields[K]; onChange: (value: ScheduleFields[K]) => void };
+
+interface Props {
+  hub: string;
+  /** Without it, the form creates a schedule. */
+  schedule?: Schedule;
+  /** Called with the schedule's ID if the change has not been applied yet. */
+  onQueued?: (id: string) => void;
+  onClose: () => void;
+}
+
+export function ScheduleForm({ hub, schedule, onQueued, onClose }: Props) {
   const style = usePreference("time");
-  const [before] = useState(() => {
-    const seconds = schedule?.intervalSeconds ?? UNITS.hours;
-    const unit = (Object.keys(UNITS) as Unit[]).find((name) => seconds % UNITS[name] === 0) ?? "seconds";
-    const field = (at: string | undefined) =>
-      at === undefined ? "" : absolute(Date.parse(at), style).replace(" ", "T");
-    return {
-      id: schedule?.id ?? "",
-      orchestration: schedule?.orchestration ?? "",
-      every: String(seconds / UNITS[unit]),
-      unit,
-      input: schedule?.orchestrationInput?.text ?? "",
-      instanceId: schedule?.orchestrationInstanceId ?? "",
-      start: field(schedule?.startAt),
-      end: field(schedule?.endAt),
-    };
-  });
+  const [before] = useState(() => fieldsOf(schedule, style));
   const [form, setForm] = useState(before);
-  const bind = <K extends keyof typeof form>(key: K) => ({
-    value: form[key],
-    onChange: (value: (typeof form)[K]) => setForm({ ...form, [key]: value }),
-  });
-  const changed = (key: keyof typeof form) =>
-    form[key] === before[key] || form[key].trim() === "" ? undefined : form[key].trim();
-  const time = (text: string | undefined) => text && new Date(timeOfField(text, style)).toISOString();
-  const seconds = Number(form.every) * UNITS[form.unit];
-  const request: ScheduleRequest = {
-    id: changed("id"),
-    orchestration: changed("orchestration"),
-    intervalSeconds: seconds === schedule?.intervalSeconds ? undefined : seconds,
-    inputText: changed("input"),
-    orchestrationInstanceId: changed("instanceId"),
-    startAt: time(changed("start")),
-    endAt: time(changed("end")),
-  };
+  const bind: Bind = (key) => ({ value: form[key], onChange: (value) => setForm({ ...form, [key]: value }) });
+  const request = requestOf(form, schedule && before, style);
+  const isCron = form.kind === "cron";
   const client = useQueryClient();
   const save = useMutation({
-    mutationFn: () => change("POST", path("hubs", hub, "schedules", ...(schedule ? [schedule.id] : [])), request),
-    onSuccess: () => {
+    mutationFn: () => changeSchedule(hub, schedule ? [addressOf(schedule)] : [], request),
+    onSuccess: ({ outcome, warning }) => {
       void client.invalidateQueries({ queryKey: [hub, "schedules"] });
-      onClose();
+      if (outcome !== "applied") onQueued?.(form.id.trim());
+      if (warning === undefined) onClose();
     },
   });
-  const obstacle = [
-    form.id.trim() === "" && "The schedule needs an ID.",
-    form.orchestration.trim() === "" && "The orchestration needs a name.",
-    !(seconds >= 1) && "The interval must be at least 1 second.",
-    (["input", "instanceId", "start", "end"] as const).some((key) => before[key] !== "" && form[key].trim() === "") &&
-      "The SDKs cannot remove a setting. Delete the schedule, and create it again.",
-    schedule?.orchestrationInput?.truncated &&
-      request.inputText !== undefined &&
-      "The input is too long to be edited here.",
-    Object.values(request).every((value) => value === undefined) && "Nothing is changed.",
-  ].find((reason) => typeof reason === "string");
+  if (save.data?.warning !== undefined) {
+    return (
+      <Dialog title="Saved with a warning" onClose={onClose}>
+        <p className="note warning wrap">
+          <Prose text={save.data.warning} />
+        </p>
+        <div className="foot">
+          <Button onClick={onClose}>Close</Button>
+        </div>
+      </Dialog>
+    );
+  }
   return (
     <FormDialog
       title={<span className="wrap">{schedule ? `Edit ${schedule.id}` : "New schedule"}</span>}
       verb={schedule ? "Save" : "Create"}
       busy={save.isPending}
       error={save.error}
-      reason={obstacle}
-      command={command(schedule ? "schedule set" : "schedule create", [form.id.trim() || "ID"], {
-        hub,
-        orchestration: request.orchestration,
-        every: request.intervalSeconds ? `${request.intervalSeconds}s` : undefined,
-        ...inputOptions(request.inputText ?? ""),
-        "instance-id": request.orchestrationInstanceId,
-        start: request.startAt,
-        end: request.endAt,
-      })}
+      reason={obstacleOf(form, request, schedule)}
+      command={command(
+        schedule ? "schedule set" : "schedule create",
+        [schedule ? addressOf(schedule) : form.id.trim() || "ID"],
+        {
+          hub,
+          ...optionsOf(request),
+        },
+      )}
       onSubmit={() => save.mutate()}
       onClose={onClose}
     >
-      <p className="soft">
-        A worker with scheduled tasks applies the change, so it may take a moment. If the worker rejects it, the page of
-        the entity <span className="mono wrap">@schedule@{form.id.trim() || "ID"}</span> has the reason.
-      </p>
       <div className="pair">
         {!schedule && <TextField label="Schedule ID" autoFocus {...bind("id")} />}
         <TextField
@@ -101,24 +98,97 @@ export function ScheduleForm({ hub, schedule, onClose }: { hub: string; schedule
           {...bind("orchestration")}
         />
       </div>
-      <div className="pair">
-        <TextField label="Every" {...bind("every")} />
-        <ChoiceField
-          label="Unit"
-          choices={(Object.keys(UNITS) as Unit[]).map((unit) => [unit, unit] as const)}
-          {...bind("unit")}
+      {!schedule && (
+        <ChoiceField<ScheduleFields["kind"]>
+          label="Type"
+          choices={[
+            ["cron", "Cron schedule"],
+            ["interval", "Interval schedule"],
+          ]}
+          hint={isCron ? "Works with every SDK." : "Needs a Python or .NET worker with scheduled tasks enabled."}
+          {...bind("kind")}
         />
-      </div>
+      )}
+      {isCron ? (
+        <CronTimes hub={hub} form={form} bind={bind} />
+      ) : (
+        <div className="pair">
+          <TextField label="Every" {...bind("every")} />
+          <ChoiceField label="Unit" choices={UNIT_CHOICES} {...bind("unit")} />
+        </div>
+      )}
       <JsonField label="Input" {...bind("input")} />
       <div className="pair">
-        <TimeField label="First run" {...bind("start")} />
+        <TimeField label={isCron ? "Start" : "First run"} {...bind("start")} />
         <TimeField label="End" {...bind("end")} />
       </div>
-      <TextField
-        label="Instance ID of all runs"
-        hint="With one ID, runs cannot overlap. By default, each has its own."
-        {...bind("instanceId")}
-      />
+      {isCron ? (
+        <CronOptions bind={bind} wrongTags={request.tags && readTags(form.tags).wrong} />
+      ) : (
+        <TextField
+          label="Instance ID of all runs"
+          hint="With one ID, runs cannot overlap. By default, each has its own."
+          {...bind("instanceId")}
+        />
+      )}
     </FormDialog>
+  );
+}
+
+/** The expression and its time zone, with the runs that the server computes from them. */
+function CronTimes({ hub, form, bind }: { hub: string; form: ScheduleFields; bind: Bind }) {
+  const style = usePreference("time");
+  const cron = useSettled(form.cron.trim());
+  const timeZone = useSettled(form.timeZone.trim());
+  const startAt = timeOf(useSettled(form.start), style);
+  const endAt = timeOf(useSettled(form.end), style);
+  const { data, error } = useQuery({ ...cronPreview(hub, { cron, timeZone, startAt, endAt }), enabled: cron !== "" });
+  const wrong = (field: string) =>
+    error instanceof ApiError && error.field === field
+      ? [error.message, error.hint?.text].filter(Boolean).join("; ")
+      : undefined;
+  return (
+    <>
+      <div className="pair">
+        <TextField
+          label="Cron expression"
+          placeholder="0 6 * * MON-FRI"
+          hint="Minute, hour, day, month, weekday."
+          wrong={wrong("cron")}
+          {...bind("cron")}
+        />
+        <TextField label="Time zone" options={ZONES} wrong={wrong("timeZone")} {...bind("timeZone")} />
+      </div>
+      {error && !wrong("cron") && !wrong("timeZone") && <ErrorNote error={error} />}
+      {cron !== "" && data && !error && (
+        <div className="note" role="status">
+          <strong>{data.description}</strong>
+          <Upcoming times={data.upcoming} timeZone={data.timeZone} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function CronOptions({ bind, wrongTags }: { bind: Bind; wrongTags: string | undefined }) {
+  return (
+    <>
+      <div className="pair">
+        <TextField label="Version" placeholder="none" {...bind("version")} />
+        <TextField label="Tags" placeholder="team=pay, region=eu" wrong={wrongTags} {...bind("tags")} />
+      </div>
+      <ChoiceField<ScheduleFields["overlap"]>
+        label="Overlap"
+        choices={[
+          ["skip", "Skip a run while the previous one is in progress"],
+          ["allow", "Allow runs to overlap"],
+        ]}
+        {...bind("overlap")}
+      />
+      <div className="pair">
+        <TextField label="Catch-up window" hint="How late a run can start after an outage." {...bind("catchUp")} />
+        <ChoiceField label="Unit" choices={UNIT_CHOICES} {...bind("catchUpUnit")} />
+      </div>
+    </>
   );
 }

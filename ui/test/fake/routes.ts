@@ -87,6 +87,7 @@ const ROUTES: [method: string, pattern: string, route: Route][] = [
   ["GET", "hubs/[^/]+/entities/([^/]+)/why", ({ shop }, id) => entityWhy(shop, id)],
   ["GET", "hubs/[^/]+/agents", () => ({ items: [] })],
   ["GET", "hubs/[^/]+/schedules", ({ shop }) => ({ items: [...shop.schedules.values()] })],
+  ["GET", "hubs/[^/]+/schedules/weekday-sales", ({ shop }) => shop.schedules.get("weekday-sales")],
   [
     "GET",
     "hubs/[^/]+/queues",

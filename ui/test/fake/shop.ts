@@ -153,6 +153,39 @@ function seedSchedules(now: number): Schedule[] {
   return [
     schedule("nightly-report", "NightlyReport", 86_400, "Active", { orchestrationInput: payload({ format: "pdf" }) }),
     schedule("sync-inventory", "SyncInventory", 300, "Active"),
+    schedule("weekday-sales", "NightlyReport", 0, "Active", {
+      version: "2.0",
+      tags: { team: "sales" },
+      nextRunAt: iso(now + 864e5),
+      cron: {
+        expression: "0 6 * * MON-FRI",
+        description: "At 06:00, Monday through Friday",
+        timeZone: "Europe/Berlin",
+        overlap: "skip",
+        catchUpSeconds: 86_400,
+        upcoming: [1, 2, 3, 4, 5].map((days) => iso(now + days * 864e5)),
+        skipped: 2,
+        missed: 0,
+        gaps: [
+          {
+            first: iso(now - 2 * 864e5),
+            last: iso(now - 864e5),
+            count: 2,
+            kind: "runsSkipped",
+            reason: "the previous run was still in progress",
+          },
+        ],
+      },
+      problems: [
+        {
+          kind: "runsSkipped",
+          what: "runs are skipped because an earlier run is still in progress",
+          whatParts: [{ kind: "text", text: "runs are skipped because an earlier run is still in progress" }],
+          advice: "terminate that run",
+          adviceParts: [{ kind: "text", text: "terminate that run" }],
+        },
+      ],
+    }),
     schedule("cleanup-thumbs", "ThumbnailBatch", 3_600, "Paused"),
     schedule(HOSTILE[0]!, HOSTILE[1]!, 45, "Active", { orchestrationInput: { text: HOSTILE[2]!, bytes: 9 } }),
   ];

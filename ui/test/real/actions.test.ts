@@ -1,7 +1,7 @@
 /** Tests all actions of the dashboard with a real server and a worker of the Python SDK. */
 import type { Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import type { BatchList, History, Hub, HubList, InstanceRef } from "../../src/api/types";
+import type { BatchList, History, Hub, HubList, InstanceRef, Schedule } from "../../src/api/types";
 import { answerAfterReload, type Visit, visit } from "../support/browser";
 import { openReal, type RealWorld } from "../support/real";
 
@@ -240,11 +240,12 @@ test("signal an entity, and delete it", async () => {
   calm();
 });
 
-test("create, edit and run a schedule", async () => {
+test("create, edit and run an interval schedule", async () => {
   const { page } = here;
   await page.goto("/hubs/default/schedules");
   await page.getByRole("button", { name: "New schedule…" }).click();
   const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Type").selectOption("interval");
   await submit(dialog, { "Schedule ID": "hourly", Orchestration: "failing_flow", Input: "5" }, "Create");
   await page.getByRole("link", { name: "hourly" }).click();
   await page.getByRole("button", { name: "Edit…" }).click();
@@ -255,6 +256,34 @@ test("create, edit and run a schedule", async () => {
   await status(page, "Failed");
   await page.goBack();
   await page.getByRole("row", { name: /Failed.*refused the connection/ }).waitFor();
+  calm();
+});
+
+test("create a cron schedule with a preview, and remove a setting", async () => {
+  const { page } = here;
+  await page.goto("/hubs/default/schedules");
+  await page.getByRole("button", { name: "New schedule…" }).click();
+  const dialog = page.getByRole("dialog");
+  await enter(dialog, { "Cron expression": "0 0 30 2 *", "Time zone": "Asia/Tokyo" });
+  await dialog.locator(".wrong", { hasText: "matches no future date" }).waitFor();
+  await enter(dialog, { "Cron expression": "0 6 1 1 *" });
+  await dialog.getByRole("status").getByText("-01-01 06:00:00+09:00").nth(4).waitFor();
+  // The browser logs the rejected preview.
+  expect(here.complaints.splice(0).filter((complaint) => !complaint.includes("400"))).toEqual([]);
+  const settings = { "Schedule ID": "yearly", Orchestration: "failing_flow", Input: "5", Tags: "team=sales" };
+  await submit(dialog, settings, "Create");
+  await page
+    .getByRole("row", { name: /yearly.*0 6 1 1 \* Asia\/Tokyo/ })
+    .getByRole("link", { name: "yearly" })
+    .click();
+  await page.getByText("team=sales").waitFor();
+  await page.getByRole("button", { name: "Edit…" }).click();
+  await dialog.getByLabel("Overlap").selectOption("allow");
+  await submit(dialog, { "Cron expression": "30 7 1 1 *", Input: "" }, "Save");
+  await page.getByText("-01-01 07:30:00").first().waitFor();
+  const stored = await world.ask<Schedule>("schedules/yearly");
+  expect(stored).toMatchObject({ tags: { team: "sales" }, cron: { overlap: "allow", timeZone: "Asia/Tokyo" } });
+  expect(stored.orchestrationInput).toBeUndefined();
   calm();
 });
 

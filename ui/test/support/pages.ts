@@ -18,6 +18,7 @@ export const PAGES: { name: string; path: string; shows: string }[] = [
   { name: "entities", path: "/hubs/default/entities", shows: "nordlicht-bikes" },
   { name: "entity", path: "/hubs/default/entities/%40customer%40nordlicht-bikes", shows: "Locked by" },
   { name: "schedules", path: "/hubs/default/schedules", shows: "nightly-report" },
+  { name: "schedule", path: "/hubs/default/schedules/weekday-sales", shows: "2 runs in total" },
   { name: "queues", path: "/hubs/default/queues", shows: "payments" },
   { name: "queue", path: "/hubs/default/queues/imports", shows: "acme" },
   { name: "workers", path: "/hubs/default/workers", shows: "platform-7f9c" },
