@@ -12,7 +12,7 @@ const PAUSE: Duration = Duration::from_secs(4);
 const FIRST_ORDERS: u64 = 12;
 
 const CITIES: [&str; 5] = ["Lisbon", "Nairobi", "Reykjavík", "Seattle", "東京"];
-const ITEMS: [&str; 4] = ["coffee", "grinder", "kettle", "mug"];
+pub(crate) const ITEMS: [&str; 4] = ["coffee", "grinder", "kettle", "mug"];
 
 pub(crate) async fn customers(ctx: Ctx, number: u64) -> Result<()> {
     ctx.call(place_order, number)

@@ -1,10 +1,12 @@
 //! The work of the shop besides orders.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use longhaul::client::Status;
 use longhaul::{Client, Ctx, EntityId, Remote, Result, Task};
 
+use crate::customers::ITEMS;
 use crate::stock::Stock;
 
 /// No worker has this activity, so that the dashboard has a stuck instance to explain.
@@ -18,6 +20,16 @@ pub(crate) async fn audit(ctx: Ctx, (): ()) -> Result<u32> {
     let _locked = ctx.lock([EntityId::of::<Stock>("teapot")]).await;
     ctx.entity::<Stock>("teapot").call(Stock::change, 3).await?;
     ctx.call(COUNT_SHELVES, ()).await
+}
+
+/// Returns the stock of each item. A cron schedule starts it on weekday mornings.
+pub(crate) async fn stock_report(ctx: Ctx, (): ()) -> Result<BTreeMap<String, u32>> {
+    let mut report = BTreeMap::new();
+    for item in ITEMS {
+        let available = ctx.entity::<Stock>(item).call(Stock::available, ()).await?;
+        report.insert(item.to_owned(), available);
+    }
+    Ok(report)
 }
 
 pub(crate) async fn clean_up(ctx: Ctx, (): ()) -> Result<u32> {

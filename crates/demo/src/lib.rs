@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! customers ─► order ─┬─ Stock (entities, locked)       Schedule (entity) ─► clean_up
-//!                     ├─ charge (retried)
+//!                     ├─ charge (retried)               cron schedule ─► stock_report
 //!                     ├─ approval (event)               audit ─► count_shelves (no worker has it)
 //!                     └─ delivery ─► pack …, book_carrier (fails now and then)
 //!
@@ -122,6 +122,7 @@ fn program(client: Client) -> Program<Client> {
         .operation(Stock::change)
         .orchestration(housekeeping::audit)
         .orchestration(housekeeping::clean_up)
+        .orchestration(housekeeping::stock_report)
         .activity(housekeeping::purge_old_instances)
         .orchestration(catalog::import_catalog)
         .orchestration(catalog::import_shelf)

@@ -50,7 +50,7 @@ pub(crate) fn start<'a>(nodes: impl IntoIterator<Item = &'a ListenAddress>) {
     }
 }
 
-/// Holds work on a code mismatch and limits the calls of the shop's bank, as its operator would.
+/// Holds work on a code mismatch, limits the calls of the shop's bank and schedules the stock report, as its operator would.
 async fn configure_hub(url: String) {
     let Ok(endpoint) = Endpoint::new(&url) else {
         return;
@@ -67,7 +67,7 @@ async fn configure_hub(url: String) {
     }
 }
 
-/// Leaves an existing task queue or setting alone, because the user may have changed it.
+/// Leaves an existing task queue, setting or schedule alone, because the user may have changed it.
 async fn add_missing_settings(endpoint: &Endpoint) -> Result<(), Failure> {
     let api = Api::of(endpoint)?;
     let path = api.in_hub(&["queues", "payments"]);
@@ -80,6 +80,14 @@ async fn add_missing_settings(endpoint: &Endpoint) -> Result<(), Failure> {
     if hub.overrides_on_code_mismatch.is_none() {
         let change = json!({ "onCodeMismatch": "hold" });
         api.post::<Value>(&api.in_hub(&["settings"]), &change)
+            .await?;
+    }
+    let path = api.in_hub(&["schedules", "stock-report"]);
+    if api.get::<Value>(&path, &[]).await.is_err() {
+        let schedule = json!({
+            "id": "stock-report", "orchestration": "stock_report", "cron": "0 6 * * MON-FRI", "timeZone": "Europe/Berlin",
+        });
+        api.post::<Value>(&api.in_hub(&["schedules"]), &schedule)
             .await?;
     }
     Ok(())

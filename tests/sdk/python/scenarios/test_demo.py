@@ -48,6 +48,9 @@ def test_the_guide(tmp_path: Path):
         eventually(lambda: json.loads(server.prints("hub get demo -o json"))["onCodeMismatch"] == "hold", what="the demo's setting")
         assert json.loads(server.prints("hub get default -o json"))["onCodeMismatch"] == "fail"
         prints(limits, "payments")
+        eventually(lambda: "stock-report" in server.prints("schedule list -H demo"), what="the cron schedule", every=0.5)
+        report = json.loads(server.prints("schedule run stock-report -H demo -o json"))["instanceId"]
+        assert "mug" in hub.completed(report)
         prints(failure, "resize")
         prints(agent, "assistant")
         for page in ["agents", "entities", "schedules", "workers", "backlog"]:
