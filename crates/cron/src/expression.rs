@@ -4,8 +4,8 @@ mod local_time;
 
 use std::iter::successors;
 
+use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
-use croner::{Cron, CronError};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use self::local_time::LocalTime;
@@ -15,6 +15,34 @@ const EXPRESSION_BYTES_MAX: usize = 1_024;
 
 const FORMAT: &str = "use five fields (minute, hour, day of month, month, day of week), such as \"0 6 * * MON-FRI\", or six \
                       with the second first";
+
+/// The name of each field, and the hint for an invalid value.
+const FIELDS: [(&str, &str); 6] = [
+    (
+        "second",
+        "use 0 to 59, *, a list (0,30), a range (0-9) or a step (*/5 or 2-59/5)",
+    ),
+    (
+        "minute",
+        "use 0 to 59, *, a list (0,30), a range (0-9) or a step (*/5 or 2-59/5)",
+    ),
+    (
+        "hour",
+        "use 0 to 23, *, a list (6,18), a range (9-17) or a step (*/2 or 1-23/2)",
+    ),
+    (
+        "day of the month",
+        "use 1 to 31, *, a list (1,15), a range (1-7), a step (*/2), or L for the last day",
+    ),
+    (
+        "month",
+        "use 1 to 12, JAN to DEC, *, a list (1,7), a range (1-3) or a step (*/3)",
+    ),
+    (
+        "day of the week",
+        "use SUN to SAT, 0 to 7 (both are Sunday), *, a list (SAT,SUN) or a range (MON-FRI)",
+    ),
+];
 
 /// A parsed cron expression with its time zone.
 ///
@@ -87,18 +115,29 @@ fn parse_cron(text: &str) -> Result<Cron, Invalid> {
     }
     let parser = CronParser::builder()
         .year(Year::Disallowed)
-        .fixed_time_rule(FixedTimeRule::NoWildcard);
-    parser.build().parse(text).map_err(|error| match error {
-        CronError::InvalidPattern(_) if is_nickname => invalid(
-            format!("{} is not supported", text.trim()),
-            "use @hourly, @daily, @weekly, @monthly or @yearly, or an expression such as \"*/5 * * * *\"",
-        ),
-        CronError::InvalidPattern(reason)
-        | CronError::IllegalCharacters(reason)
-        | CronError::ComponentError(reason) => {
-            invalid(reason.trim_end_matches('.').to_owned(), FORMAT)
+        .fixed_time_rule(FixedTimeRule::NoWildcard)
+        .build();
+    parser.parse(text).map_err(|error| {
+        if is_nickname {
+            return invalid(
+                format!("{} is not supported", text.trim()),
+                "use @hourly, @daily, @weekly, @monthly or @yearly, or an expression such as \"*/5 * * * *\"",
+            );
         }
-        other => invalid(other.to_string(), FORMAT),
+        // The library does not name the field, so each one is tried alone.
+        let mut numbered = (FIELDS.len() - fields..).zip(text.split_whitespace());
+        let wrong = numbered.find(|&(index, field)| {
+            let mut alone = ["*"; FIELDS.len()];
+            alone[index] = field;
+            parser.parse(&alone.join(" ")).is_err()
+        });
+        match wrong {
+            Some((index, field)) => {
+                let (name, hint) = FIELDS[index];
+                invalid(format!("{field:?} is not a valid {name}"), hint)
+            }
+            None => invalid(error.to_string(), FORMAT),
+        }
     })
 }
 
