@@ -18,12 +18,14 @@
 //!   standby/        the data of a standby, instead of all the above; `promoted` marks the directory afterwards
 //!   predecessor     the cluster that this one has taken over from, until `promoted.json` says so in the bucket
 //!   before-recovery/ the data before `longhaul recover`
+//!   delete-when-unlocked marks the directory of `longhaul dev --ephemeral`
 //!   removed         marks the data of a node that was removed from its cluster
 //!   gone-*/         such data, after the node has joined as a new one; deleted after a day
 //! ```
 //!
 //! A node detects at its start if another part was lost. It does not repair anything.
 
+mod ephemeral;
 mod identity;
 mod lock;
 mod newest_protocol;
@@ -42,14 +44,15 @@ use std::time::SystemTime;
 
 use longhaul_types::NodeId;
 use longhaul_wal::{Files, RealFiles};
-use tempfile::TempDir;
 
+pub use ephemeral::remove_abandoned;
 pub use identity::{Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
 pub use longhaul_cluster::durable_file::{FileError, Sync};
 pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
 pub(crate) use restoring::{Restoring, Scratch, finish_moving, has_data, move_aside, remove};
 
+use ephemeral::EphemeralDir;
 use lock::DirLock;
 use longhaul_cluster::durable_file::{DurableFile, failed};
 
@@ -60,9 +63,9 @@ pub struct DataDir {
     dir: Directory,
     identity: Identity,
     reserve: Reserve,
-    /// Declared before the temporary directory, so that it is dropped first.
+    /// Declared before the lock, so that the directory is deleted while it is still locked.
+    ephemeral: Option<EphemeralDir>,
     _lock: Option<DirLock>,
-    ephemeral: Option<TempDir>,
 }
 
 /// A directory in a file system.
@@ -198,27 +201,30 @@ impl DataDir {
         create(path)?;
         // An absolute path, because messages may be read in another working directory.
         let path = path.canonicalize().map_err(failed("find", path))?;
-        Self::open_in(path, fresh, Sync::Always, None)
+        let lock = DirLock::take(&path)?;
+        ephemeral::keep(&path)?;
+        Self::open_in(path, lock, fresh, Sync::Always, None)
     }
 
-    /// Creates a temporary directory, in which nothing is synced and which is deleted when it is dropped.
+    /// Creates a temporary directory, in which nothing is synced and which is deleted when it is dropped. First deletes
+    /// the ones that killed processes have left.
     ///
     /// # Errors
     /// It cannot be created.
     pub fn ephemeral(fresh: Fresh) -> Result<Self, OpenError> {
-        let dir = tempfile::Builder::new().prefix("longhaul-").tempdir();
-        let dir = dir.map_err(failed("create a directory in", &std::env::temp_dir()))?;
-        let path = dir.path().to_owned();
-        Self::open_in(path, fresh, Sync::Never, Some(dir))
+        let parent = std::env::temp_dir();
+        remove_abandoned(&parent);
+        let (dir, lock) = EphemeralDir::create(&parent)?;
+        Self::open_in(dir.path().to_owned(), lock, fresh, Sync::Never, Some(dir))
     }
 
     fn open_in(
         path: PathBuf,
+        lock: DirLock,
         fresh: Fresh,
         sync: Sync,
-        ephemeral: Option<TempDir>,
+        ephemeral: Option<EphemeralDir>,
     ) -> Result<Self, OpenError> {
-        let lock = DirLock::take(&path)?;
         if removed::is_marked(&path) {
             if !fresh.rejoin {
                 return Err(OpenError::Removed { dir: path });

@@ -72,6 +72,14 @@ impl DirLock {
         Ok(Self { _file: file })
     }
 
+    /// Takes the lock if the lock file exists and no process holds it. Neither waits nor changes the directory.
+    pub(super) fn take_if_free(dir: &Path) -> Option<Self> {
+        let mut options = OpenOptions::new();
+        let file = options.write(true).open(dir.join(FILE_NAME)).ok()?;
+        flock(&file, FlockOperation::NonBlockingLockExclusive).ok()?;
+        Some(Self { _file: file })
+    }
+
     /// Returns whether a process holds the lock. The probe takes a shared lock, so that others can tell it from a holder.
     pub(super) fn is_held(dir: &Path) -> bool {
         File::open(dir.join(FILE_NAME)).is_ok_and(|file| {
