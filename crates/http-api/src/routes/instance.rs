@@ -9,7 +9,7 @@ use futures::future::join_all;
 use longhaul_dispatch::{ItemLocation, ItemStatus};
 use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_http_types::{
-    Ancestor, ChildRow, Orchestration, Page, Payload, Pending, PendingItem, PendingKind,
+    Ancestor, ChildRow, ErrorCode, Orchestration, Page, Payload, Pending, PendingItem, PendingKind,
     PendingState, Why, encoded,
 };
 use longhaul_partition::Awaited;
@@ -210,10 +210,16 @@ pub(super) fn download(body: impl Into<Body>, name: &str) -> Response {
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Why)))]
 pub(super) async fn why(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Why> {
     let (hub, key) = key(&dashboard, &hub, &id)?;
-    answer(why::instance(&dashboard, &hub, key.id).await?)
+    match why::instance(&dashboard, &hub, key.id.clone()).await {
+        Err(refusal) if refusal.code() == ErrorCode::NotFound => {
+            Err(wrong_hub::not_found(&dashboard, &caller, &hub, &key.id).await)
+        }
+        explained => answer(explained?),
+    }
 }
 
 /// Lists the pending work of an instance: its next turn, activities, timers and sub-orchestrations.

@@ -252,11 +252,14 @@ async fn a_missing_instance_is_found_in_another_task_hub() {
     begin(&node, "Order", "other", "").await;
     let start = json!({ "name": "Order", "instanceId": "order-17" });
     done(&node, "/api/v1/hubs/billing/orchestrations", start).await;
-    for (id, hint) in [
-        ("order-17", "`longhaul instance get order-17 --hub billing`"),
+    let found = "`longhaul instance get order-17 --hub billing`";
+    for (route, hint) in [
+        ("order-17", found),
+        ("order-17/why", found),
         ("order-18", "purged"),
+        ("order-18/why", "purged"),
     ] {
-        let path = format!("{HUB}/orchestrations/{id}");
+        let path = format!("{HUB}/orchestrations/{route}");
         let (status, answer) =
             content(send(dashboard_port(&node), Method::GET, &path, &[], None).await).await;
         assert!(
