@@ -19,6 +19,7 @@
 
 mod check;
 mod endpoint;
+pub mod environment;
 mod error;
 mod finding;
 mod guard;
@@ -33,10 +34,10 @@ mod verdict;
 mod worker;
 
 pub use check::{Check, Source};
+pub use environment::Variable;
 pub use error::Error;
 pub use guard::Server;
 pub use history::Orchestration;
-pub use program::Variable;
 pub use report::{Conclusion, Omitted, Policy, Report, Verdict, grouped};
 pub use sample::Sample;
 pub use saved::{Saved, SavedFile, Saving};

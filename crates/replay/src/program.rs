@@ -1,10 +1,8 @@
-//! The user's program: its environment, the end of its output, and its end.
+//! The user's program: its start, the end of its output, and its end.
 
-use std::ffi::OsString;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,25 +12,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::oneshot;
 
 use crate::guard::{Guard, Watch};
-use crate::{Config, Error};
-
-const CONNECTION_STRING: &str = "Endpoint=http://{address};TaskHub={hub};Authentication=None";
-
-/// No SDK has a standard variable. These are the ones of Microsoft's samples, and of our command line.
-const VARIABLES: [(&str, &str); 6] = [
-    (
-        "DURABLE_TASK_SCHEDULER_CONNECTION_STRING",
-        CONNECTION_STRING,
-    ),
-    ("DURABLE_TASK_CONNECTION_STRING", CONNECTION_STRING),
-    ("DTS_CONNECTION_STRING", CONNECTION_STRING),
-    ("LONGHAUL_ENDPOINT", CONNECTION_STRING),
-    ("ENDPOINT", "http://{address}"),
-    ("TASKHUB", "{hub}"),
-];
-
-/// Variables that lead to a credential for the real server.
-const SIGN_IN_VARIABLES: [&str; 3] = ["LONGHAUL_KEY", "LONGHAUL_KEY_FILE", "LONGHAUL_CONTEXT"];
+use crate::{Config, Error, environment};
 
 /// Time between SIGTERM and SIGKILL, in which a wrapper such as `docker run` can pass the signal on.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,13 +24,6 @@ const OUTPUT_BYTES_MAX: usize = 8 << 10;
 const OUTPUT_LINES_MAX: usize = 40;
 /// Time for which the rest of the output is awaited. A process that has left the group can keep the pipe open.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A variable that tells the program its server: `NAME` for a connection string, or `NAME=TEXT` with `{address}` and `{hub}`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Variable {
-    name: String,
-    template: String,
-}
 
 /// A running program. Dropping it kills its process group.
 pub(crate) struct Program {
@@ -68,20 +41,6 @@ struct Group {
     _watchdog: Option<Child>,
 }
 
-impl FromStr for Variable {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.split_once('=').unwrap_or((text, CONNECTION_STRING)) {
-            ("", _) => Err("write NAME, or NAME=TEXT such as 'SCHEDULER=http://{address}'"),
-            (name, template) => Ok(Self {
-                name: name.to_owned(),
-                template: template.to_owned(),
-            }),
-        }
-    }
-}
-
 impl Program {
     /// Starts the program, with `address` as its server.
     pub(crate) fn start(config: &Config, address: &str, guard: &Guard) -> io::Result<Self> {
@@ -90,14 +49,8 @@ impl Program {
         command.args(&config.arguments).process_group(0);
         command.stdin(Stdio::null());
         command.stdout(writer.try_clone()?).stderr(writer);
-        for (name, _) in std::env::vars_os().filter(signs_in) {
-            command.env_remove(name);
-        }
-        let own = config.variables.iter().map(|it| (&*it.name, &*it.template));
-        for (name, template) in VARIABLES.into_iter().chain(own) {
-            let value = template.replace("{address}", address);
-            command.env(name, value.replace("{hub}", &config.hub));
-        }
+        environment::remove_credentials(&mut command);
+        environment::set_server(&mut command, address, &config.hub, &config.variables);
         let name = config.program.to_string_lossy();
         let group = Group::of(guard.confine(|| Child::spawn(&name, &mut command))?);
         let watch = guard.watch(group.leader.id())?;
@@ -167,13 +120,4 @@ impl Drop for Group {
         }
         let _ = kill_process_group(self.id, Signal::KILL);
     }
-}
-
-/// Returns whether a variable has a key of Longhaul, or leads to one. With it, a program that takes its endpoint from
-/// elsewhere could join the real task hub.
-fn signs_in((name, value): &(OsString, OsString)) -> bool {
-    let value = value.to_string_lossy();
-    let mut words = value.split(|c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '-'));
-    SIGN_IN_VARIABLES.iter().any(|it| name == it)
-        || words.any(|word| longhaul_auth::KeyId::of_key(word).is_ok())
 }

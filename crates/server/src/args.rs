@@ -7,6 +7,7 @@ mod mentions;
 mod recovery;
 mod reference;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ use longhaul_gateway::certificate_watch::CertificateWatch;
 use longhaul_gateway::tls::ClientTls;
 use longhaul_node::peer_port;
 use longhaul_partition::SystemClock;
+use longhaul_replay::Variable;
 use longhaul_types::HubName;
 
 use crate::kubernetes_credentials::CredentialsArgs;
@@ -62,6 +64,10 @@ pub enum Command {
     /// Start a local development server
     ///
     /// Prints a connection string for your application and creates task hubs on first use.
+    ///
+    /// With --ephemeral and a command after `--`, runs that command against a server on free ports, and exits with the
+    /// command's exit code, or with 125 if the server fails. The command gets the address in $ENDPOINT,
+    /// $DURABLE_TASK_SCHEDULER_CONNECTION_STRING and $LONGHAUL_ENDPOINT. Add --log-level to see the server's log.
     Dev(DevArgs),
     /// Start a production node
     Server(NodeArgs),
@@ -287,6 +293,19 @@ pub struct DevArgs {
     /// Arguments of every node
     #[command(flatten)]
     pub node: NodeArgs,
+
+    /// Pass the connection string to COMMAND in an additional environment variable, or set one from a template such as
+    /// `SCHEDULER=http://{address}`; can be repeated
+    #[arg(long, value_name = "NAME[=TEXT]", requires = "command")]
+    pub env: Vec<Variable>,
+
+    /// Command to run against the server, such as `pytest`; requires --ephemeral
+    #[arg(last = true, value_name = "COMMAND", requires = "ephemeral", conflicts_with_all = ["data", "nodes", "tls"])]
+    pub command: Vec<OsString>,
+
+    /// Run as the server for COMMAND, which the parent process runs
+    #[arg(long, hide = true, requires = "command")]
+    pub for_command: bool,
 }
 
 /// Arguments of every node.
@@ -554,6 +573,12 @@ mod tests {
             &["server", "--ephemeral"],
             &["dev", "--nodes", "0"],
             &["dev", "--nodes", "3", "--ephemeral"],
+            &["dev", "--", "pytest"],
+            &["dev", "--data", "d", "--", "pytest"],
+            &["dev", "--nodes", "3", "--", "pytest"],
+            &["dev", "--tls", "--", "pytest"],
+            &["dev", "--ephemeral", "pytest"],
+            &["dev", "--ephemeral", "--env", "NAME"],
             &["server", "--nodes", "3"],
         ] {
             assert!(load(flags).is_err(), "{flags:?}");

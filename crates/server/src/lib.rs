@@ -15,6 +15,7 @@ mod certificates;
 pub mod cluster_init;
 mod demo;
 mod dev_cluster;
+mod dev_command;
 #[cfg(test)]
 mod generated_files;
 mod http_api;

@@ -23,6 +23,7 @@ use crate::banner::Banner;
 use crate::certificates;
 use crate::demo;
 use crate::dev_cluster;
+use crate::dev_command;
 use crate::server::{LINGER, STOP_MARGIN, Server, ServerSetup};
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
@@ -43,7 +44,14 @@ const REJOIN_DELAY: Duration = Duration::from_secs(10);
 /// # Errors
 /// The configuration is invalid, or the node cannot start.
 pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
-    let mut loaded = args.node.load(Config::dev())?;
+    let mut loaded = if args.for_command {
+        stop_with_parent()?;
+        dev_command::load(args)?
+    } else if args.command.is_empty() {
+        args.node.load(Config::dev())?
+    } else {
+        return Ok(dev_command::run(args));
+    };
     let authority = match args.tls {
         true => {
             let (tls, authority) = certificates::for_development(&loaded.config.node.data_dir)?;
@@ -75,9 +83,13 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
         PlainGrpc::Off
     };
     let ended = run(&loaded, data, plain_grpc, true, |node| {
-        // Errors are ignored, because standard output may be closed.
-        let banner = banner(node, &loaded.config, authority.clone());
-        let _ = write!(std::io::stdout(), "{banner}");
+        if args.for_command {
+            dev_command::announce(&node.ports().grpc);
+        } else {
+            // Errors are ignored, because standard output may be closed.
+            let banner = banner(node, &loaded.config, authority.clone());
+            let _ = write!(std::io::stdout(), "{banner}");
+        }
         if args.demo {
             demo::start([&node.ports().grpc]);
         }
@@ -92,8 +104,7 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
 pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
     let loaded = args.load(Config::server())?;
     if args.with_parent {
-        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
-            .context("cannot request a signal for the end of the parent process")?;
+        stop_with_parent()?;
     }
     let ended = run(
         &loaded,
@@ -107,6 +118,12 @@ pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
         return start_again();
     }
     ended.map(|_| ExitCode::SUCCESS)
+}
+
+/// Requests SIGTERM for the moment when the parent process ends, even if it is killed.
+fn stop_with_parent() -> anyhow::Result<()> {
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+        .context("cannot request a signal for the end of the parent process")
 }
 
 /// Replaces the process by one with the same arguments. Returns only an error.

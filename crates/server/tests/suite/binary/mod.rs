@@ -4,6 +4,7 @@ mod bench;
 mod collector;
 mod commands;
 mod dev;
+mod dev_command;
 mod files;
 mod full_disk;
 mod hubs;
