@@ -25,7 +25,7 @@ use longhaul_types::HubName;
 use rustix::process::{Pid, Signal, kill_process};
 
 use self::server_process::ServerProcess;
-pub(crate) use self::server_process::announce;
+pub(crate) use self::server_process::{announce, stop_with_parent};
 use self::signals::Signals;
 use crate::args::DevArgs;
 

@@ -45,7 +45,7 @@ const REJOIN_DELAY: Duration = Duration::from_secs(10);
 /// The configuration is invalid, or the node cannot start.
 pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
     let mut loaded = if args.for_command {
-        stop_with_parent()?;
+        dev_command::stop_with_parent();
         dev_command::load(args)?
     } else if args.command.is_empty() {
         args.node.load(Config::dev())?
@@ -104,7 +104,8 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
 pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
     let loaded = args.load(Config::server())?;
     if args.with_parent {
-        stop_with_parent()?;
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+            .context("cannot request a signal for the end of the parent process")?;
     }
     let ended = run(
         &loaded,
@@ -118,12 +119,6 @@ pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
         return start_again();
     }
     ended.map(|_| ExitCode::SUCCESS)
-}
-
-/// Requests SIGTERM for the moment when the parent process ends, even if it is killed.
-fn stop_with_parent() -> anyhow::Result<()> {
-    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
-        .context("cannot request a signal for the end of the parent process")
 }
 
 /// Replaces the process by one with the same arguments. Returns only an error.

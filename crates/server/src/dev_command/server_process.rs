@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
+use std::sync::Once;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -34,12 +35,29 @@ pub(super) struct ServerProcess {
 pub(crate) fn announce(grpc: &ListenAddress) {
     if let Err(error) = writeln!(io::stdout(), "{}:{}", grpc.client_host(), grpc.port) {
         tracing::warn!(%error, "no command is waiting for this server; stopping");
-        let _ = kill_process(getpid(), Signal::TERM);
+        stop_own_process();
     }
 }
 
+/// Stops the server when its standard input closes, which happens even if the parent process is killed. The kernel's
+/// parent-death signal is unsuitable, because it can arrive once for each thread of the parent.
+pub(crate) fn stop_with_parent() {
+    thread::spawn(|| {
+        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        stop_own_process();
+    });
+}
+
+/// Sends SIGTERM only once, because a second signal ends a server before it has deleted its data.
+fn stop_own_process() {
+    static SENT: Once = Once::new();
+    SENT.call_once(|| {
+        let _ = kill_process(getpid(), Signal::TERM);
+    });
+}
+
 impl ServerProcess {
-    /// Starts the server. Must be called on the main thread, because the server stops when the calling thread ends.
+    /// Starts the server.
     pub(super) fn spawn(shows_log: bool) -> anyhow::Result<Self> {
         let binary = std::env::current_exe().context("cannot find the path of this binary")?;
         let mut command = Command::new(binary);
@@ -47,7 +65,7 @@ impl ServerProcess {
         let arguments = std::env::args_os().skip(2);
         command.args(["dev", "--for-command"]).args(arguments);
         command.process_group(0);
-        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
         if !shows_log {
             command.stderr(Stdio::piped());
         }
