@@ -238,6 +238,42 @@ tests:
                 The deployed code cannot run these items. Roll back the deployment, or start a worker with matching
                 code. `longhaul cluster health` names the task hub and an affected instance.
 
+  - name: schedules do not run, or drop runs
+    interval: 1m
+    input_series:
+      - series: longhaul_schedule_problems{hub="shop", problem="stopped", instance="n1:9090"}
+        values: 1x40
+      - series: longhaul_schedule_problems{hub="shop", problem="overdue", instance="n2:9090"}
+        values: 2x40
+      - series: longhaul_schedule_problems{hub="shop", problem="runs_skipped", instance="n1:9090"}
+        values: 1x40
+      # The workers of this task hub are scaled to zero, and take a few minutes to start.
+      - series: longhaul_schedule_problems{hub="reports", problem="overdue", instance="n1:9090"}
+        values: 1x3 0x36
+    alert_rule_test:
+      - alertname: LonghaulScheduleNotRunning
+        eval_time: 4m
+      - alertname: LonghaulScheduleNotRunning
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: shop }
+            exp_annotations:
+              summary: "Schedules that are not running in task hub shop: 3"
+              description: >-
+                These schedules have stopped, are overdue, or cannot start their runs. Run `longhaul cluster health`
+                for the cause and the fix.
+      - alertname: LonghaulScheduleDroppingRuns
+        eval_time: 29m
+      - alertname: LonghaulScheduleDroppingRuns
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, hub: shop }
+            exp_annotations:
+              summary: "Schedules with skipped or missed runs in task hub shop: 1"
+              description: >-
+                These schedules are skipping runs because an earlier run has not finished, or they missed runs during
+                an outage. Run `longhaul cluster health` for details.
+
   - name: an activity waits beside an idle worker once
     interval: 10s
     input_series:

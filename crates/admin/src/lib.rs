@@ -10,6 +10,7 @@
 //! node_poller                        compares clocks and learns of backups, every 15 s
 //! external_scaler                    the service that KEDA calls
 //! recent_stats                       the figures of the last hours
+//! schedule_monitor                   checks the schedules in the partitions that this node leads
 //! cluster_source                     interface to the meta group
 //! ```
 //!
@@ -27,6 +28,7 @@ mod node_poller;
 mod nodes;
 mod preconditions;
 mod recent_stats;
+mod schedule_monitor;
 mod service;
 mod task_queues;
 #[cfg(test)]
@@ -55,6 +57,7 @@ use tonic::server::NamedService;
 use self::backup::{Coordinator, LastBackup};
 use self::local_node::LocalNode;
 use self::nodes::Nodes;
+use self::schedule_monitor::{Monitor, ScheduleFindings};
 use self::service::Service;
 use crate::external_scaler::ScalerSetup;
 use crate::recent_stats::RecentStats;
@@ -81,6 +84,8 @@ pub(crate) struct Safeguards {
     pub(crate) split_bytes: Option<u64>,
     /// The finding about this node's `node.compatible_with`, if that is set.
     pub(crate) unfinished_upgrade: Option<longhaul_proto::admin::v1::Finding>,
+    /// The problems of the schedules that this node has checked.
+    pub(crate) schedules: ScheduleFindings,
 }
 
 /// The dependencies of the Admin service.
@@ -110,7 +115,7 @@ pub(crate) struct AdminSetup {
 /// The running services for operators and autoscalers.
 pub struct Admin {
     service: Arc<Service>,
-    /// Records the recent statistics.
+    /// Records the recent statistics, and checks schedules.
     recording: AbortOnDropHandle<()>,
 }
 
@@ -124,6 +129,14 @@ impl Admin {
         expects_backup: bool,
     ) -> Self {
         let (stats, router) = (RecentStats::new(), node.router.clone());
+        let monitor = Monitor {
+            router: node.router.clone(),
+            cluster: Arc::new(node.meta.clone()),
+            clock: node.machine.clock.clone(),
+            labels: node.labels.clone(),
+            patience: config.attention.waiting_after,
+            findings: ScheduleFindings::default(),
+        };
         let service = service(AdminSetup {
             node: node.id(),
             cluster: Arc::new(node.meta.clone()),
@@ -148,6 +161,7 @@ impl Admin {
                 continuous: node.backup.clone(),
                 strangers: Some(node.strangers.clone()),
                 expects_backup,
+                schedules: monitor.findings.clone(),
                 unfinished_upgrade: health::unfinished_upgrade(config.node.compatible_with),
                 split_bytes: config
                     .cluster
@@ -163,6 +177,9 @@ impl Admin {
             node.machine.clock.clone(),
             node.labels.clone(),
         );
+        let recording = async move {
+            tokio::join!(recording, monitor.run());
+        };
         Self {
             service: Arc::new(service),
             recording: AbortOnDropHandle::new(tokio::spawn(recording)),

@@ -153,7 +153,7 @@ impl LocalNode {
             last_backup_ms: self.last_backup.at_ms(),
             findings,
             backup,
-            schedule_findings: Vec::new(),
+            schedule_findings: self.safeguards.schedules.get(),
             seal: status::seal_state(seal.unwrap_or_default()).into(),
         }
     }

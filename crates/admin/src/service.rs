@@ -24,7 +24,7 @@ use super::nodes::Nodes;
 use super::preconditions::{self, NodeRef, Refused};
 use super::view::ClusterView;
 use super::work_findings::{self, FAILING_WINDOW};
-use super::{Safeguards, health, lost_majority, missing_nodes, task_queues};
+use super::{Safeguards, health, lost_majority, missing_nodes, schedule_monitor, task_queues};
 use crate::recent_stats;
 
 /// How long read-only requests wait for a majority before they use this node's copy of the catalog.
@@ -224,6 +224,7 @@ impl Admin for Service {
             .filter_map(|it| Some((&*it.name, &reports.get(&it.id)?.message)));
         findings.extend(status::other_urls(&Vec::from_iter(named)));
         findings.extend(self.work_findings(&up).await);
+        findings.extend(schedule_monitor::of_cluster(&messages));
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let conditions = reports.iter().map(|(node, report)| wire::NodeCondition {
             node: *node,

@@ -308,7 +308,7 @@ settings! {
     /// Thresholds for reporting that an instance needs attention.
     attention: Attention {
         /// How long an instance can wait with no worker that accepts its work, or after an external event that
-        /// triggered no new step.
+        /// triggered no new step. Also how late a run can be before its schedule is reported as overdue.
         waiting_after: Duration = "60s", at_least("1s");
         /// How long a worker can hold one of the instance's work items. Set this higher than the duration of your
         /// longest activity.

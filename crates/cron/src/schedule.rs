@@ -44,6 +44,8 @@ pub struct Schedule {
     pub skipped: u64,
     /// Number of due times that were missed because of an outage. One outage adds at most 1,000.
     pub missed: u64,
+    /// When missed due times were last recorded.
+    pub missed_at: Option<Second>,
     /// A due time that waits until the earlier runs have reported whether they are still in progress.
     pub pending: Option<Second>,
     /// All due times up to this one have been handled.
@@ -126,6 +128,7 @@ impl Schedule {
             started: 0,
             skipped: 0,
             missed: 0,
+            missed_at: None,
             pending: None,
             handled_until: now,
             open_runs: VecDeque::new(),
@@ -193,6 +196,7 @@ impl Schedule {
         let in_time = runs.iter().take_while(|due| !self.is_too_late(**due, now));
         let missed = runs.split_off(in_time.take(runs_max).count());
         if let Some(&last) = missed.first() {
+            self.missed_at = Some(now);
             self.record_gap(
                 first.min(last),
                 last,
@@ -221,6 +225,7 @@ impl Schedule {
         let reason = if !may_start {
             GapReason::Overlap(run.to_owned())
         } else if self.is_too_late(due, now) {
+            self.missed_at = Some(now);
             GapReason::Outage
         } else {
             return Some(self.start(due));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all, try_join_all};
@@ -87,6 +88,10 @@ pub struct Settings {
     /// Host names of this server, in addition to the names of this machine. If empty, ports on the network accept any
     /// name.
     pub hosts: Vec<String>,
+    /// Limits on the contents of a request to start an instance.
+    pub limits: longhaul_frontend::Limits,
+    /// How late the run of a schedule can be before the schedule is overdue.
+    pub overdue_after: Duration,
 }
 
 /// The task hubs that users see.
@@ -209,6 +214,8 @@ struct Inner {
     overviews: Cache<(Option<HubId>, u32), Overview>,
     pulse: Cache<(), (OverviewPoint, Severity)>,
     listeners: Arc<Semaphore>,
+    /// Number of request IDs that were created.
+    requests: AtomicU64,
 }
 
 /// Maximum age of cached data about workers and backlog.
@@ -236,6 +243,7 @@ impl Dashboard {
             overviews: Cache::default(),
             pulse: Cache::default(),
             listeners: Arc::new(Semaphore::new(routes::LISTENERS_MAX)),
+            requests: AtomicU64::new(0),
             setup,
         }))
     }
@@ -255,6 +263,21 @@ impl Dashboard {
 
     pub(crate) fn connecting(&self) -> Connecting {
         self.0.setup.connecting
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.0.setup.settings
+    }
+
+    /// Returns a unique ID for a signal. It is a GUID, because the .NET SDK parses it.
+    pub(crate) fn new_request_id(&self) -> String {
+        let count = self.0.requests.fetch_add(1, Ordering::Relaxed);
+        let seed = format!("{} {} {count}", self.router().node().0, self.now());
+        let mut id = format!("{:032x}", xxhash_rust::xxh3::xxh3_128(seed.as_bytes()));
+        for position in [8, 13, 18, 23] {
+            id.insert(position, '-');
+        }
+        id
     }
 
     pub(crate) fn budget(&self) -> &Budget {

@@ -76,7 +76,7 @@ pub struct CronSchedule {
     pub description: String,
     /// IANA time zone in which the expression is evaluated.
     pub time_zone: String,
-    /// What happens when a run is due while the previous one is still in progress.
+    /// The policy for a run that is due while the previous one is still in progress.
     pub overlap: ScheduleOverlap,
     /// How late a run can still start after an outage, in seconds.
     pub catch_up_seconds: f64,
@@ -90,7 +90,7 @@ pub struct CronSchedule {
     pub gaps: Vec<ScheduleGap>,
 }
 
-/// What a cron schedule does when a run is due while the previous one is still in progress.
+/// The policy of a cron schedule for a run that is due while the previous one is in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ScheduleOverlap {
@@ -189,7 +189,7 @@ pub enum ScheduleOperation {
 pub struct ScheduleChange {
     /// ID of the entity that stores the schedule.
     pub instance_id: String,
-    /// What has become of the change. Absent before release 0.5.
+    /// Outcome of the change. Absent before release 0.5.
     #[serde(default)]
     pub outcome: ScheduleOutcome,
     /// Why the change was rejected, or what it is waiting for.
@@ -201,7 +201,7 @@ pub struct ScheduleChange {
     pub schedule: Option<Schedule>,
 }
 
-/// What has become of a change to a schedule.
+/// The outcome of a change to a schedule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ScheduleOutcome {
@@ -263,7 +263,7 @@ pub struct ScheduleRequest {
     pub version: Option<String>,
     /// Orchestration tags. An update replaces all tags. Only for cron schedules.
     pub tags: Option<BTreeMap<String, String>>,
-    /// What a cron schedule does when a run is due while the previous one is still in progress.
+    /// The policy of a cron schedule for a run that is due while the previous one is in progress.
     /// Default: `skip`.
     pub overlap: Option<ScheduleOverlap>,
     /// How late a cron schedule can still start a run after an outage, in seconds. Default: 24 hours.

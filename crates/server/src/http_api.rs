@@ -73,6 +73,8 @@ impl ServedApi {
                 searches_per_second: config.dashboard.searches_per_second,
                 body_bytes_max: config.limits.message.as_usize(),
                 hosts: config.dashboard.hosts.0.clone(),
+                limits: longhaul_node::component_configs::content_limits(config),
+                overdue_after: config.attention.waiting_after,
             },
             diagnose: diagnose(config, gateway),
             renew_bases: Arc::new(renew_bases),

@@ -92,6 +92,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Finished instances, by status: `completed`, `failed` or `terminated`. Names beyond `telemetry.orchestration_names_max` are grouped as `_other`."),
         histogram("longhaul_orchestration_duration_seconds", &["hub", "orchestration"],
             "End-to-end instance duration, measured from creation, in buckets from 3 ms to 30 days."),
+        gauge("longhaul_schedule_problems", &["hub", "problem"],
+            "Schedules in the partitions that this node leads, by problem: `stopped`, `overdue`, `cannot_start`, `runs_skipped` or `runs_missed`."),
         counter("longhaul_activity_runs_total", &["hub", "activity"],
             "Activity executions that finished, successfully or not."),
         counter("longhaul_activity_failures_total", &["hub", "activity"],

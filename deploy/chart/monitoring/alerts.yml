@@ -222,6 +222,28 @@ groups:
             The deployed code cannot run these items. Roll back the deployment, or start a worker with matching code.
             `longhaul cluster health` names the task hub and an affected instance.
 
+      - alert: LonghaulScheduleNotRunning
+        expr: >-
+          sum by (cluster, namespace, service, hub) (longhaul_schedule_problems{problem=~"stopped|overdue|cannot_start"})
+          > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedules that are not running in task hub {{ $labels.hub }}: {{ $value }}"
+          description: >-
+            These schedules have stopped, are overdue, or cannot start their runs. Run `longhaul cluster health` for
+            the cause and the fix.
+
+      - alert: LonghaulScheduleDroppingRuns
+        expr: sum by (cluster, namespace, service, hub) (longhaul_schedule_problems{problem=~"runs_skipped|runs_missed"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Schedules with skipped or missed runs in task hub {{ $labels.hub }}: {{ $value }}"
+          description: >-
+            These schedules are skipping runs because an earlier run has not finished, or they missed runs during an
+            outage. Run `longhaul cluster health` for details.
+
       - alert: LonghaulActivityFailing
         expr: >-
           (sum by (cluster, namespace, service, hub, activity) (increase(longhaul_activity_failures_total[10m])) >= 10)

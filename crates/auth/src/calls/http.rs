@@ -257,6 +257,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/agents/{id}/message",
         start("send a message"),
     ),
+    ("GET", "/api/v1/hubs/{hub}/cron-preview", READ),
     ("GET", "/api/v1/hubs/{hub}/schedules", READ),
     ("POST", "/api/v1/hubs/{hub}/schedules", manage("create")),
     (

@@ -75,6 +75,20 @@ pub(crate) fn create_instance(
     })
 }
 
+impl Limits {
+    /// Checks the name, version, input and tags of an instance that will be started later. The name may be empty.
+    ///
+    /// # Errors
+    /// The status with which StartInstance would reject them.
+    pub fn check_start(&self, request: CreateInstanceRequest) -> Result<(), tonic::Status> {
+        START_NAME.name_if_any(request.name, self)?;
+        START_VERSION.version(request.version, self)?;
+        START_INPUT.fits(request.input.as_deref(), self)?;
+        START_TAGS.tags(request.tags, self)?;
+        Ok(())
+    }
+}
+
 /// Returns how long a repetition of the request is recognised. A request without an instance id creates a new instance
 /// each time.
 ///

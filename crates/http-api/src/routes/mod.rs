@@ -65,7 +65,7 @@ pub(crate) use live::{LISTENERS_MAX, pulse};
         (name = "orchestrations", description = "Search and inspect instances"),
         (name = "steering", description = "Start and change instances"),
         (name = "batches", description = "Batch jobs, which apply one action to many instances"),
-        (name = "entities", description = "Entities, and the agent sessions and schedules that SDKs store in them"),
+        (name = "entities", description = "Entities, agent sessions and schedules"),
         (name = "cluster", description = "Nodes and partitions"),
         (name = "access", description = "Authentication and API keys"),
     ),
@@ -146,6 +146,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(schedules::list, schedules::create))
         .routes(routes!(schedules::get, schedules::update))
         .routes(routes!(schedules::run))
+        .routes(routes!(schedules::preview))
         .routes(routes!(schedules::pause))
         .routes(routes!(schedules::resume))
         .routes(routes!(schedules::delete))

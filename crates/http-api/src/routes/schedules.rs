@@ -1,17 +1,18 @@
 //! Routes for schedules.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use futures::future::try_join_all;
-use longhaul_dispatch::SCHEDULE_ENTITY;
-use longhaul_engine::InstanceKey;
-use longhaul_engine::query::{EntityQuery, EntityView, Span};
-use longhaul_http_types::{ErrorCode, InstanceRef, Page, Schedule, ScheduleRequest};
+use axum::response::{IntoResponse, Response};
+use longhaul_cron::Settings;
+use longhaul_http_types::{
+    CronPreview, ErrorCode, InstanceRef, Page, Schedule, ScheduleChange, ScheduleRequest, Time,
+};
 use longhaul_proto::sidecar::{CreateInstanceRequest, SignalEntityRequest};
-use longhaul_routing::{PartitionClient, ReadError};
-use longhaul_types::{InstanceId, WorkKind};
-use longhaul_work_reports::streams::accepts;
+use longhaul_types::Feature;
+use longhaul_work_reports::schedules::{self, Interval, Kind, Sdk, duplicate_id, manual_run_id};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -19,26 +20,56 @@ use super::{Answer, answer};
 use crate::allowed_actions;
 use crate::audit;
 use crate::caller_trace::CallerTrace;
-use crate::cursor;
 use crate::json::{Body, Query};
 use crate::refusal::Refusal;
-use crate::render;
-use crate::schedule::operations::{self, Change, Sdk};
-use crate::schedule::{self, runs};
+use crate::schedule::listing::{self, Listing};
+use crate::schedule::lookup::{self, Entity};
+use crate::schedule::operations::{self, Change, Operation};
+use crate::schedule::outcome::Prepared;
+use crate::schedule::runs::{self, Extent};
+use crate::schedule::{self, validation, workers};
 use crate::state::{Dashboard, Hub, to_hub};
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 500;
+const WAIT_MAX: Duration = Duration::from_secs(30);
+const PREVIEW_MAX: usize = 100;
+
+type Accepted = Result<Response, Refusal>;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct Parameters {
-    /// Maximum number of schedules per page, 1 to 500. Default: 100.
+    /// Maximum number of schedule IDs per page, 1 to 500. Default: 100.
     limit: Option<usize>,
     /// The `next` value from the previous page.
     cursor: Option<String>,
-    /// Whether to include each schedule's last ten scheduled runs.
+    /// Whether to include each schedule's last ten runs.
     runs: Option<bool>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct ChangeParameters {
+    /// How long to wait for the outcome, in seconds, up to 30. With this parameter, the response has
+    /// status 200 and reports the outcome. Without it, status 202 means that the change is queued.
+    wait: Option<f64>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct PreviewParameters {
+    /// Cron expression.
+    cron: String,
+    /// IANA time zone. Default: `UTC`.
+    time_zone: Option<String>,
+    /// Leave out run times before this time.
+    start_at: Option<Time>,
+    /// Leave out run times after this time.
+    end_at: Option<Time>,
+    /// Number of run times, 1 to 100. Default: 5.
+    count: Option<usize>,
 }
 
 /// Lists the schedules in a task hub, sorted by ID.
@@ -49,61 +80,19 @@ pub(super) async fn list(
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Page<Schedule>> {
-    let hub = dashboard.hub(&hub)?;
-    let limit = parameters
-        .limit
-        .unwrap_or(LIMIT_DEFAULT)
-        .clamp(1, LIMIT_MAX);
-    let after = match &parameters.cursor {
-        Some(cursor) => Some(InstanceId::trusted(cursor::open(cursor)?)),
-        None => None,
+    let listing = Listing {
+        cursor: parameters.cursor,
+        limit: parameters
+            .limit
+            .unwrap_or(LIMIT_DEFAULT)
+            .clamp(1, LIMIT_MAX),
+        with_runs: parameters.runs == Some(true),
     };
-    let _permit = dashboard.budget().take().await?;
-    let query = EntityQuery {
-        hub: hub.id,
-        id_prefix: format!("@{SCHEDULE_ENTITY}@"),
-        modified: Span::default(),
-        transient: false,
-    };
-    let homes = dashboard.router().all();
-    let asked = homes
-        .iter()
-        .map(|client| read_partition(client, &query, after.clone(), limit + 1));
-    let mut found: Vec<_> = try_join_all(asked).await?.into_iter().flatten().collect();
-    found.sort_by(|a, b| a.id.cmp(&b.id));
-    let has_more = found.len() > limit;
-    found.truncate(limit);
-    let next = found.last().filter(|_| has_more);
-    let next = next.map(|last| cursor::seal(last.id.as_str()));
-    let mut items: Vec<Schedule> = found.iter().filter_map(schedule::of_entity).collect();
-    for schedule in items.iter_mut().filter(|_| parameters.runs == Some(true)) {
-        schedule.runs = Some(runs::due(&dashboard, hub.id, schedule).await?);
-    }
-    answer(Page { items, next })
+    answer(listing::page(&dashboard, &dashboard.hub(&hub)?, listing).await?)
 }
 
-/// Reads up to `limit` entities of one partition. It may need several pages, because pages are also limited by the size
-/// of the entity states.
-async fn read_partition(
-    client: &PartitionClient,
-    query: &EntityQuery,
-    mut after: Option<InstanceId>,
-    limit: usize,
-) -> Result<Vec<EntityView>, ReadError> {
-    let mut found = Vec::new();
-    while found.len() < limit {
-        let left = limit - found.len();
-        let page = client.query_entities(query.clone(), after, left).await?;
-        let Some(last) = page.last() else {
-            break;
-        };
-        after = Some(last.id.clone());
-        found.extend(page);
-    }
-    Ok(found)
-}
-
-/// Returns a schedule and its most recent runs.
+/// Returns a schedule and its most recent runs. All routes for one schedule also accept its entity
+/// ID, which selects one of two schedules with the same ID.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/schedules/{id}", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Schedule)))]
 pub(super) async fn get(
@@ -111,52 +100,136 @@ pub(super) async fn get(
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Schedule> {
     let hub = dashboard.hub(&hub)?;
-    let schedule = read(&dashboard, &hub, &id).await?;
+    let entities = lookup::entities(&dashboard, &hub, &id).await?;
+    let found = entities
+        .iter()
+        .filter_map(|it| Some((it.stored.as_ref()?, it.record.as_ref())));
+    let found = Vec::from_iter(found);
+    let (stored, record) = *found.first().ok_or_else(|| lookup::not_found(&hub, &id))?;
+    let mut schedule = lookup::describe(&dashboard, &hub, stored, record).await?;
+    if found.len() > 1 {
+        schedule.problems.push(duplicate_id(&id, &hub.name));
+    }
     let _permit = dashboard.budget().take().await?;
-    let runs = Some(runs::all(&dashboard, hub.id, &schedule).await?);
-    answer(Schedule { runs, ..schedule })
+    schedule.runs = Some(runs::recent(&dashboard, hub.id, stored, Extent::Detailed).await?);
+    answer(schedule)
 }
 
-/// Creates a schedule, as an SDK does. A worker applies the change, so it takes effect after the response.
+/// Validates a cron expression and returns its next run times, without creating a schedule.
+#[utoipa::path(get, path = "/api/v1/hubs/{hub}/cron-preview", tag = "entities",
+    params(("hub" = String, Path), PreviewParameters), responses((status = 200, body = CronPreview)))]
+pub(super) async fn preview(
+    State(dashboard): State<Dashboard>,
+    Path(hub): Path<String>,
+    Query(parameters): Query<PreviewParameters>,
+) -> Answer<CronPreview> {
+    dashboard.hub(&hub)?;
+    let settings = Settings::default().with(operations::cron_changes(&ScheduleRequest {
+        orchestration: Some("any".to_owned()),
+        cron: Some(parameters.cron),
+        time_zone: parameters.time_zone,
+        start_at: parameters.start_at,
+        end_at: parameters.end_at,
+        ..ScheduleRequest::default()
+    }));
+    let now = dashboard.timestamp().into();
+    let expression = settings.validate(now)?;
+    let count = parameters
+        .count
+        .unwrap_or(schedule::UPCOMING)
+        .clamp(1, PREVIEW_MAX);
+    let upcoming = settings.due_after(&expression, now).take(count);
+    let upcoming = upcoming.map(schedule::time).collect();
+    answer(CronPreview {
+        description: expression.describe(),
+        time_zone: settings.time_zone,
+        upcoming,
+    })
+}
+
+/// Creates a cron schedule, which the server runs, or an interval schedule, which needs a worker
+/// with scheduled tasks enabled. Like all changes, it is queued first; use `wait` to get the outcome.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules", tag = "entities",
-    params(("hub" = String, Path)), request_body = ScheduleRequest, responses((status = 202, body = InstanceRef)))]
+    params(("hub" = String, Path), ChangeParameters), request_body = ScheduleRequest,
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn create(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
+    Query(parameters): Query<ChangeParameters>,
     Body(request): Body<ScheduleRequest>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
+) -> Accepted {
     let hub = dashboard.hub(&hub)?;
-    operations::validate(&request, None, dashboard.now())?;
-    let id = request.id.as_deref().unwrap_or_default();
+    let (kind, id) = validation::creation(&request, dashboard.now())?;
     audit::notes().instance("create", id);
-    match read(&dashboard, &hub, id).await {
-        Ok(_) => {
-            let refusal = Refusal::new(
-                ErrorCode::AlreadyExists,
-                format!("schedule {id} already exists"),
-            );
-            Err(refusal
-                .about("id")
-                .hint("update the existing schedule, or choose a different ID"))
-        }
-        Err(refusal) if refusal.code() == ErrorCode::NotFound => {
-            signal(&dashboard, &hub, id, Change::Create(&request)).await
-        }
-        Err(refusal) => Err(refusal),
+    if kind == Kind::Cron {
+        dashboard.router().require(Feature::CronSchedules)?;
     }
+    let entities = lookup::entities(&dashboard, &hub, id).await?;
+    if entities.iter().any(Entity::will_exist) {
+        let message = format!("schedule {id} already exists");
+        return Err(Refusal::new(ErrorCode::AlreadyExists, message)
+            .about("id")
+            .hint("update the existing schedule, or choose a different ID"));
+    }
+    let entity = entities.into_iter().find(|it| it.kind == kind);
+    let entity = entity.expect("an ID without @ refers to both kinds");
+    send(
+        &dashboard,
+        &hub,
+        entity,
+        Change::Create(&request),
+        parameters,
+    )
+    .await
 }
 
-/// Updates the settings included in the request. A worker applies the change, so it takes effect
-/// after the response.
+/// Updates the settings included in the request.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), request_body = ScheduleRequest,
-    responses((status = 202, body = InstanceRef)))]
+    params(("hub" = String, Path), ("id" = String, Path), ChangeParameters), request_body = ScheduleRequest,
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn update(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
     Body(request): Body<ScheduleRequest>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    change(&dashboard, &hub, &id, Change::Update(&request)).await
+) -> Accepted {
+    change(&dashboard, &hub, &id, Change::Update(&request), parameters).await
+}
+
+/// Pauses a schedule.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/pause", tag = "entities",
+    params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
+pub(super) async fn pause(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
+) -> Accepted {
+    change(&dashboard, &hub, &id, Change::Pause, parameters).await
+}
+
+/// Resumes a paused schedule.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/resume", tag = "entities",
+    params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
+pub(super) async fn resume(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
+) -> Accepted {
+    change(&dashboard, &hub, &id, Change::Resume, parameters).await
+}
+
+/// Deletes a schedule. Orchestrations that it has started continue.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/delete", tag = "entities",
+    params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
+pub(super) async fn delete(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
+) -> Accepted {
+    change(&dashboard, &hub, &id, Change::Delete, parameters).await
 }
 
 /// Starts a schedule's orchestration immediately, even if the schedule is paused. The times of
@@ -169,89 +242,93 @@ pub(super) async fn run(
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<InstanceRef> {
     let hub = dashboard.hub(&hub)?;
-    let (schedule, input) = read_with_input(&dashboard, &hub, &id).await?;
-    if schedule.external == Some(true) {
-        let refusal = Refusal::new(
-            ErrorCode::FailedPrecondition,
-            format!(
-                "schedule {id} is in the worker's large payload store, which the server cannot read"
-            ),
-        );
-        return Err(refusal.hint("start its orchestration with `longhaul instance start`"));
-    }
-    let input = match input {
-        Some(stored) => Some(sdk(&dashboard, &hub).await?.input_of_run(stored)),
-        None => None,
-    };
-    let fixed = schedule.orchestration_instance_id.clone();
-    let instance_id =
-        fixed.unwrap_or_else(|| runs::id_at(&schedule, render::timestamp(dashboard.now())));
+    let entity = lookup::target(&dashboard, &hub, &id).await?;
     let start = CreateInstanceRequest {
-        instance_id: instance_id.clone(),
-        name: schedule.orchestration,
-        input,
         parent_trace_context: trace.0,
-        ..CreateInstanceRequest::default()
+        ..start_request(&dashboard, &hub, &entity, &id).await?
     };
-    dashboard
-        .calls()
-        .start_instance(to_hub(&hub.name, start)?)
-        .await?;
+    let instance_id = start.instance_id.clone();
+    let start = to_hub(&hub.name, start)?;
+    dashboard.calls().start_instance(start).await?;
+    if entity.kind == Kind::Cron
+        && let Err(error) = watch(&dashboard, &hub, &entity, &instance_id).await
+    {
+        let error = error.message();
+        tracing::warn!(
+            instance = instance_id,
+            error,
+            "a schedule was not told of a manual run, so its next run may overlap it"
+        );
+    }
     answer(InstanceRef { instance_id })
 }
 
-async fn read(dashboard: &Dashboard, hub: &Hub, id: &str) -> Result<Schedule, Refusal> {
-    Ok(read_with_input(dashboard, hub, id).await?.0)
-}
-
-/// Returns a schedule, and the whole input of its runs as it is stored.
-async fn read_with_input(
+/// Returns the request for the run that the schedule would start itself.
+async fn start_request(
     dashboard: &Dashboard,
     hub: &Hub,
-    id: &str,
-) -> Result<(Schedule, Option<String>), Refusal> {
-    let key = InstanceKey::new(hub.id, schedule::entity_id(id));
-    let view = dashboard.router().client(&key).entity(&key, false).await?;
-    let schedule =
-        view.and_then(|it| Some((schedule::of_entity(&it)?, schedule::whole_input(&it))));
-    schedule.ok_or_else(|| {
-        Refusal::not_found(format!(
-            "there is no schedule {id} in task hub {}",
-            hub.name
-        ))
-        .about("id")
-    })
+    entity: &Entity,
+    name: &str,
+) -> Result<CreateInstanceRequest, Refusal> {
+    let stored = entity
+        .stored
+        .as_ref()
+        .ok_or_else(|| lookup::not_found(hub, name))?;
+    let instance_id = manual_run_id(stored.id(), dashboard.now());
+    match stored.state.clone() {
+        schedules::State::Cron(it) => Ok(CreateInstanceRequest {
+            instance_id,
+            name: it.settings.orchestration,
+            version: it.settings.version,
+            input: it.settings.input,
+            tags: it.settings.tags,
+            ..CreateInstanceRequest::default()
+        }),
+        schedules::State::Interval(it) => Ok(CreateInstanceRequest {
+            instance_id: it.instance_id.unwrap_or(instance_id),
+            name: it.orchestration,
+            version: it.version,
+            input: match it.input {
+                Some(input) => Some(operations::input_of_run(
+                    sdk(dashboard, hub, it.sdk).await?,
+                    input,
+                )),
+                None => None,
+            },
+            tags: it.tags,
+            ..CreateInstanceRequest::default()
+        }),
+        schedules::State::External => {
+            let message = format!(
+                "schedule {name} is in the worker's large payload store, which the server cannot read"
+            );
+            let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+            Err(refusal.hint("start its orchestration with `longhaul instance start`"))
+        }
+    }
 }
 
-/// Pauses a schedule. A worker applies the change, so it takes effect after the response.
-#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/pause", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 202, body = InstanceRef)))]
-pub(super) async fn pause(
-    State(dashboard): State<Dashboard>,
-    Path((hub, id)): Path<(String, String)>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    change(&dashboard, &hub, &id, Change::Pause).await
-}
-
-/// Resumes a paused schedule. A worker applies the change, so it takes effect after the response.
-#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/resume", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 202, body = InstanceRef)))]
-pub(super) async fn resume(
-    State(dashboard): State<Dashboard>,
-    Path((hub, id)): Path<(String, String)>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    change(&dashboard, &hub, &id, Change::Resume).await
-}
-
-/// Deletes a schedule. Orchestrations that it has started continue. A worker applies the change, so it takes effect
-/// after the response.
-#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/delete", tag = "entities",
-    params(("hub" = String, Path), ("id" = String, Path)), responses((status = 202, body = InstanceRef)))]
-pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
-    Path((hub, id)): Path<(String, String)>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    change(&dashboard, &hub, &id, Change::Delete).await
+/// Tells a cron schedule of a manual run, so that its overlap policy covers the run.
+async fn watch(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    entity: &Entity,
+    run: &str,
+) -> Result<(), Refusal> {
+    let Operation { name, input, .. } = longhaul_cron::Request::Watch(run.to_owned()).into();
+    let signal = SignalEntityRequest {
+        instance_id: entity.key.id.as_str().to_owned(),
+        name: name.to_owned(),
+        input,
+        ..SignalEntityRequest::default()
+    };
+    let mut signal = to_hub(&hub.name, signal)?;
+    // The audit log has the run; this signal is internal.
+    signal
+        .extensions_mut()
+        .remove::<longhaul_auth::AuditNotes>();
+    dashboard.calls().signal_entity(signal).await?;
+    Ok(())
 }
 
 async fn change(
@@ -259,57 +336,106 @@ async fn change(
     hub: &str,
     id: &str,
     change: Change<'_>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
+    parameters: ChangeParameters,
+) -> Accepted {
     let hub = dashboard.hub(hub)?;
-    let schedule = read(dashboard, &hub, id).await?;
+    let entity = lookup::target(dashboard, &hub, id).await?;
+    let actions = entity.queued().actions(entity.stored.as_ref());
     match change {
         Change::Create(request) | Change::Update(request) => {
-            operations::validate(request, Some(&schedule), dashboard.now())?
+            check_update(request, &entity, dashboard.now())?
         }
-        Change::Pause => allowed_actions::check(&schedule.actions.pause)?,
-        Change::Resume => allowed_actions::check(&schedule.actions.resume)?,
-        Change::Delete => allowed_actions::check(&schedule.actions.delete)?,
+        Change::Pause => allowed_actions::check(&actions.pause)?,
+        Change::Resume => allowed_actions::check(&actions.resume)?,
+        Change::Delete => allowed_actions::check(&actions.delete)?,
     }
-    signal(dashboard, &hub, id, change).await
+    send(dashboard, &hub, entity, change, parameters).await
 }
 
-async fn signal(
+fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result<(), Refusal> {
+    validation::update(request, entity.kind)?;
+    if !entity.will_exist() {
+        return Err(Refusal::new(
+            ErrorCode::FailedPrecondition,
+            "it is being deleted",
+        ));
+    }
+    match (entity.kind, entity.stored.as_ref().map(|it| &it.state)) {
+        (_, Some(schedules::State::Cron(it))) => validation::cron(request, &it.settings, now),
+        (Kind::Cron, _) => Ok(()),
+        // Queued changes may replace the stored start and end, so the worker has to compare them.
+        (Kind::Interval, _) => {
+            let present = interval(entity).filter(|_| entity.queued().changes.is_empty());
+            validation::interval(request, present, now)
+        }
+    }
+}
+
+async fn send(
     dashboard: &Dashboard,
     hub: &Hub,
-    id: &str,
+    entity: Entity,
     change: Change<'_>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    let (name, input) = sdk(dashboard, hub).await?.operation(change)?;
-    let instance_id = schedule::entity_id(id).as_str().to_owned();
-    let signal = SignalEntityRequest {
-        instance_id: instance_id.clone(),
-        name: name.to_owned(),
-        input,
-        ..SignalEntityRequest::default()
+    parameters: ChangeParameters,
+) -> Accepted {
+    let wait = Duration::try_from_secs_f64(parameters.wait.unwrap_or(0.0));
+    let wait =
+        wait.map_err(|_| Refusal::invalid("wait must be from 0 to 30 seconds").about("wait"))?;
+    let operation = match (entity.kind, change) {
+        (Kind::Cron, _) => {
+            if let Some(settings) = change.settings() {
+                check_limits(dashboard, hub, settings)?;
+            }
+            change.for_cron()
+        }
+        // All SDKs use the same name for this operation.
+        (Kind::Interval, Change::Delete) => change.for_sdk(Sdk::Dotnet, None)?,
+        (Kind::Interval, _) => {
+            let present = interval(&entity);
+            let sdk = sdk(dashboard, hub, present.and_then(|it| it.sdk)).await?;
+            change.for_sdk(sdk, present)?
+        }
     };
-    dashboard
-        .calls()
-        .signal_entity(to_hub(&hub.name, signal)?)
-        .await?;
-    Ok((StatusCode::ACCEPTED, Json(InstanceRef { instance_id })))
+    let prepared = Prepared {
+        hub,
+        entity,
+        change,
+        operation,
+    };
+    let outcome = prepared.send(dashboard, wait.min(WAIT_MAX)).await?;
+    if parameters.wait.is_some() {
+        return Ok(Json(outcome).into_response());
+    }
+    let instance_id = outcome.instance_id;
+    Ok((StatusCode::ACCEPTED, Json(InstanceRef { instance_id })).into_response())
 }
 
-/// Returns the SDK of a worker that runs schedules.
-async fn sdk(dashboard: &Dashboard, hub: &Hub) -> Result<Sdk, Refusal> {
-    let work = dashboard.work(Some(hub.id)).await?;
-    let streams = work
-        .streams
-        .iter()
-        .filter(|stream| accepts(stream, WorkKind::Entity, SCHEDULE_ENTITY, None));
-    // A worker without filters accepts all entities, also if it has none.
-    let stream = streams
-        .max_by_key(|it| it.filters.is_some())
-        .ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::FailedPrecondition,
-                "no connected worker supports schedules, and only such a worker can change one",
-            )
-            .hint("start a worker with scheduled tasks enabled")
-        })?;
-    Ok(Sdk::of(&stream.sdk))
+/// Applies the limits for starting an instance, because the runs of a cron schedule are not checked again.
+fn check_limits(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    settings: &ScheduleRequest,
+) -> Result<(), Refusal> {
+    let limits = longhaul_frontend::Limits {
+        payload_bytes: usize::try_from(dashboard.payload_limit(hub)).unwrap_or(usize::MAX),
+        ..dashboard.settings().limits
+    };
+    Ok(limits.check_start(CreateInstanceRequest {
+        name: settings.orchestration.clone().unwrap_or_default(),
+        version: settings.version.clone(),
+        input: settings.input_text.clone(),
+        tags: settings.tags.clone().unwrap_or_default(),
+        ..CreateInstanceRequest::default()
+    })?)
+}
+
+fn interval(entity: &Entity) -> Option<&Interval> {
+    match &entity.stored.as_ref()?.state {
+        schedules::State::Interval(it) => Some(it),
+        schedules::State::Cron(_) | schedules::State::External => None,
+    }
+}
+
+async fn sdk(dashboard: &Dashboard, hub: &Hub, of_state: Option<Sdk>) -> Result<Sdk, Refusal> {
+    workers::sdk(&dashboard.work(Some(hub.id)).await?.streams, of_state)
 }

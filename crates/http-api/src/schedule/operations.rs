@@ -1,25 +1,13 @@
-//! The entity operations that change a schedule. Their names and inputs depend on the SDK of the worker that runs them.
+//! The entity operations that change a schedule. For an interval schedule, their names and inputs depend on the SDK.
 
-use longhaul_http_types::{Schedule, ScheduleRequest, Time};
-use longhaul_types::InstanceId;
+use longhaul_cron::{Changes, Overlap, Request, Second};
+use longhaul_http_types::{ScheduleOverlap, ScheduleRequest, ScheduleSetting, Time};
+use longhaul_work_reports::schedules::{Interval, LocalTime, Sdk};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use crate::refusal::Refusal;
-
-/// Maximum length of an interval, in seconds: a hundred years. Much longer ones overflow the times of the SDKs.
-const INTERVAL_SECONDS_MAX: f64 = 100.0 * 365.0 * 86_400.0;
-
-/// An example of the longest text that the SDKs add to the id of a schedule for a run.
-const RUN_SUFFIX: &str = "-2026-12-31T00:00:00.0000000+00:00";
-
-/// An implementation of schedules.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Sdk {
-    Python,
-    /// .NET, and all that follow its names.
-    Dotnet,
-}
+use crate::render;
 
 /// A change of a schedule.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -31,166 +19,170 @@ pub(crate) enum Change<'a> {
     Delete,
 }
 
-impl Sdk {
-    pub(crate) fn of(user_agent: &str) -> Self {
-        if user_agent.to_ascii_lowercase().contains("python") {
-            Self::Python
-        } else {
-            Self::Dotnet
-        }
-    }
+/// The entity operation for a change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Operation {
+    pub(crate) name: &'static str,
+    pub(crate) input: Option<String>,
+    /// Describes an effect that the user may not expect.
+    pub(crate) warning: Option<&'static str>,
+}
 
-    /// Returns the name and the input of the operation.
-    pub(crate) fn operation(
-        self,
-        change: Change<'_>,
-    ) -> Result<(&'static str, Option<String>), Refusal> {
-        let ([python, dotnet], settings) = match change {
-            Change::Create(settings) => (["create_schedule", "CreateSchedule"], Some(settings)),
-            Change::Update(settings) => (["update_schedule", "UpdateSchedule"], Some(settings)),
-            Change::Pause => (["pause_schedule", "PauseSchedule"], None),
-            Change::Resume => (["resume_schedule", "ResumeSchedule"], None),
-            Change::Delete => (["delete", "delete"], None),
-        };
-        let input = settings.map(|it| self.options(it)).transpose()?;
-        Ok((if self == Self::Python { python } else { dotnet }, input))
-    }
+const STRING_INPUT: &str = "interval schedules in .NET can only pass a string, so the orchestration receives this JSON as text; \
+                            to pass it as a value, use a cron schedule";
 
-    /// Returns the input that a run gets for the input in a schedule.
-    pub(crate) fn input_of_run(self, stored: String) -> String {
+impl<'a> Change<'a> {
+    pub(crate) fn settings(self) -> Option<&'a ScheduleRequest> {
         match self {
-            Self::Python => stored,
-            Self::Dotnet => Value::String(stored).to_string(),
+            Self::Create(settings) | Self::Update(settings) => Some(settings),
+            Self::Pause | Self::Resume | Self::Delete => None,
         }
     }
 
-    fn options(self, it: &ScheduleRequest) -> Result<String, Refusal> {
-        let mut options = match self {
-            Self::Python => {
-                json!({
-                    "schedule_id": it.id,
-                    "orchestration_name": it.orchestration,
-                    "interval_seconds": it.interval_seconds,
-                    "orchestration_instance_id": it.orchestration_instance_id,
-                    "start_at": it.start_at,
-                    "end_at": it.end_at,
-                    "start_immediately_if_late": it.start_immediately_if_late,
-                })
-            }
-            Self::Dotnet => json!({
-                "ScheduleId": it.id,
-                "OrchestrationName": it.orchestration,
-                "Interval": it.interval_seconds.map(time_span),
-                "OrchestrationInput": it.input_text,
-                "OrchestrationInstanceId": it.orchestration_instance_id,
-                "StartAt": it.start_at,
-                "EndAt": it.end_at,
-                "StartImmediatelyIfLate": it.start_immediately_if_late,
-            }),
+    pub(crate) fn for_cron(self) -> Operation {
+        let request = match self {
+            Self::Create(settings) => Request::Create(cron_changes(settings)),
+            Self::Update(settings) => Request::Update(cron_changes(settings)),
+            Self::Pause => Request::Pause,
+            Self::Resume => Request::Resume,
+            Self::Delete => Request::Delete,
         };
-        if let Value::Object(fields) = &mut options {
-            fields.retain(|_, value| !value.is_null());
-        }
-        let mut text = options.to_string();
-        if let (Self::Python, Some(input)) = (self, &it.input_text) {
-            serde_json::from_str::<IgnoredAny>(input).map_err(|error| {
-                Refusal::invalid(format!("the input is not JSON: {error}")).about("inputText")
-            })?;
-            // As text, because parsing would round large numbers and sort keys.
-            let comma = if text == "{}" { "" } else { "," };
-            text.insert_str(1, &format!("\"orchestration_input\":{input}{comma}"));
-        }
-        Ok(text)
+        request.into()
+    }
+
+    /// `present` is the schedule that is changed, if it exists.
+    pub(crate) fn for_sdk(
+        self,
+        sdk: Sdk,
+        present: Option<&Interval>,
+    ) -> Result<Operation, Refusal> {
+        let [python, others] = match self {
+            Self::Create(_) => ["create_schedule", "CreateSchedule"],
+            Self::Update(_) => ["update_schedule", "UpdateSchedule"],
+            Self::Pause => ["pause_schedule", "PauseSchedule"],
+            Self::Resume => ["resume_schedule", "ResumeSchedule"],
+            Self::Delete => ["delete", "delete"],
+        };
+        let options = self.settings().map(|it| match sdk {
+            Sdk::Python => python_options(it, present),
+            Sdk::Dotnet => Ok(dotnet_options(
+                it,
+                it.input_text.as_deref().map(render::unquoted),
+            )),
+            Sdk::Go => Ok(dotnet_options(it, it.input_text.clone())),
+        });
+        let input = self.settings().and_then(|it| it.input_text.as_deref());
+        let value = input.and_then(|it| serde_json::from_str::<Value>(it).ok());
+        let becomes_text = sdk == Sdk::Dotnet && value.is_some_and(|it| !it.is_string());
+        Ok(Operation {
+            name: if sdk == Sdk::Python { python } else { others },
+            input: options.transpose()?,
+            warning: becomes_text.then_some(STRING_INPUT),
+        })
     }
 }
 
-/// Checks what the worker would refuse after the response. `present` is the schedule that is changed; `None` for a new one.
-pub(crate) fn validate(
-    request: &ScheduleRequest,
-    present: Option<&Schedule>,
-    now: Time,
-) -> Result<(), Refusal> {
-    let refuse = |field, message: &str| Err(Refusal::invalid(message).about(field));
-    let texts = [
-        ("id", &request.id),
-        ("orchestration", &request.orchestration),
-        (
-            "orchestrationInstanceId",
-            &request.orchestration_instance_id,
-        ),
-    ];
-    if let Some((field, _)) = texts.iter().find(|(_, text)| text.as_deref() == Some("")) {
-        return refuse(field, &format!("{field} is empty"));
-    }
-    let required = [
-        ("id", request.id.is_some()),
-        ("orchestration", request.orchestration.is_some()),
-        ("intervalSeconds", request.interval_seconds.is_some()),
-    ];
-    match present {
-        None => {
-            if let Some((field, _)) = required.iter().find(|(_, is_given)| !is_given) {
-                return refuse(field, &format!("a new schedule needs {field}"));
-            }
+impl From<Request> for Operation {
+    fn from(request: Request) -> Self {
+        let (name, input) = request.signal();
+        Self {
+            name,
+            input,
+            warning: None,
         }
-        Some(_) if request.id.is_some() => {
-            return refuse("id", "the ID of a schedule cannot be changed");
-        }
-        Some(_) if *request == ScheduleRequest::default() => {
-            return Err(Refusal::invalid("the request changes nothing"));
-        }
-        Some(_) => {}
     }
-    if request
-        .interval_seconds
-        .is_some_and(|it| !(1.0..=INTERVAL_SECONDS_MAX).contains(&it))
-    {
-        return refuse(
-            "intervalSeconds",
-            "the interval must be from 1 second to 100 years",
-        );
-    }
-    let start = request.start_at.or(present.and_then(|it| it.start_at));
-    let end = request.end_at.or(present.and_then(|it| it.end_at));
-    if start.zip(end).is_some_and(|(start, end)| start > end) {
-        return refuse("endAt", "the end is before the start");
-    }
-    if request.end_at.is_some_and(|end| end <= now) {
-        return refuse(
-            "endAt",
-            "the end has passed, so the schedule would delete itself",
-        );
-    }
-    validate_ids(request)
 }
 
-/// Checks that the runs of a schedule get valid instance ids.
-fn validate_ids(request: &ScheduleRequest) -> Result<(), Refusal> {
-    let refuse = |field, message| Err(Refusal::invalid(message).about(field));
-    if let Some(Err(error)) = request
-        .orchestration_instance_id
-        .as_deref()
-        .map(InstanceId::parse)
-    {
-        return refuse(
-            "orchestrationInstanceId",
-            format!("the instance ID is invalid: {error}"),
-        );
-    }
-    let Some(id) = &request.id else {
-        return Ok(());
+/// Converts the settings of a cron schedule.
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+pub(crate) fn cron_changes(request: &ScheduleRequest) -> Changes {
+    let clears = |setting| {
+        request
+            .clear
+            .as_ref()
+            .is_some_and(|it| it.contains(&setting))
     };
-    match InstanceId::parse(&format!("{id}{RUN_SUFFIX}")) {
-        _ if id.contains('@') => refuse("id", "a schedule ID cannot contain @".to_owned()),
-        Err(error) => refuse(
-            "id",
-            format!(
-                "the IDs of its runs, which add {} characters, would be invalid: {error}",
-                RUN_SUFFIX.len()
-            ),
-        ),
-        Ok(_) => Ok(()),
+    let text =
+        |given: &Option<String>, setting| given.clone().or(clears(setting).then(String::new));
+    let rounded_up = |(seconds, nanos)| Second(seconds + i64::from(nanos > 0));
+    Changes {
+        cron: request.cron.clone(),
+        time_zone: request.time_zone.clone(),
+        orchestration: request.orchestration.clone(),
+        input: text(&request.input_text, ScheduleSetting::Input),
+        version: text(&request.version, ScheduleSetting::Version),
+        tags: request.tags.clone(),
+        start_at: request.start_at.map(|it| rounded_up(it.parts())),
+        end_at: request.end_at.map(|it| Second(it.parts().0)),
+        clear_start: clears(ScheduleSetting::StartAt),
+        clear_end: clears(ScheduleSetting::EndAt),
+        overlap: request.overlap.map(|it| match it {
+            ScheduleOverlap::Skip => Overlap::Skip,
+            ScheduleOverlap::Allow => Overlap::Allow,
+        }),
+        // The conversion saturates.
+        catch_up_seconds: request.catch_up_seconds.map(|it| it as u32),
     }
+}
+
+/// Returns the input that a run gets for the input that an interval schedule stores.
+pub(crate) fn input_of_run(sdk: Sdk, stored: String) -> String {
+    match sdk {
+        Sdk::Python | Sdk::Go => stored,
+        Sdk::Dotnet => Value::String(stored).to_string(),
+    }
+}
+
+fn python_options(it: &ScheduleRequest, present: Option<&Interval>) -> Result<String, Refusal> {
+    // Python compares the start with the end, and fails unless both or neither have an offset.
+    let kept = match (it.start_at, it.end_at) {
+        (Some(_), Some(_)) => None,
+        (Some(_), None) => present.and_then(|it| it.end_at),
+        (None, _) => present.and_then(|it| it.start_at),
+    };
+    let time = |time: Time| match kept {
+        Some(LocalTime { offset: None, .. }) => time.to_string().replace('Z', ""),
+        _ => time.to_string(),
+    };
+    let mut text = without_nulls(json!({
+        "schedule_id": it.id,
+        "orchestration_name": it.orchestration,
+        "interval_seconds": it.interval_seconds,
+        "orchestration_instance_id": it.orchestration_instance_id,
+        "start_at": it.start_at.map(time),
+        "end_at": it.end_at.map(time),
+        "start_immediately_if_late": it.start_immediately_if_late,
+    }));
+    if let Some(input) = &it.input_text {
+        serde_json::from_str::<IgnoredAny>(input).map_err(|error| {
+            Refusal::invalid(format!("the input is not JSON: {error}")).about("inputText")
+        })?;
+        // As text, because parsing would round large numbers and sort keys.
+        let comma = if text == "{}" { "" } else { "," };
+        text.insert_str(1, &format!("\"orchestration_input\":{input}{comma}"));
+    }
+    Ok(text)
+}
+
+/// Returns the options in the format of .NET, which Go also uses.
+fn dotnet_options(it: &ScheduleRequest, input: Option<String>) -> String {
+    without_nulls(json!({
+        "ScheduleId": it.id,
+        "OrchestrationName": it.orchestration,
+        "Interval": it.interval_seconds.map(time_span),
+        "OrchestrationInput": input,
+        "OrchestrationInstanceId": it.orchestration_instance_id,
+        "StartAt": it.start_at,
+        "EndAt": it.end_at,
+        "StartImmediatelyIfLate": it.start_immediately_if_late,
+    }))
+}
+
+fn without_nulls(mut options: Value) -> String {
+    if let Value::Object(fields) = &mut options {
+        fields.retain(|_, value| !value.is_null());
+    }
+    options.to_string()
 }
 
 /// Converts seconds to a .NET `TimeSpan`.
@@ -210,47 +202,67 @@ fn time_span(seconds: f64) -> String {
 mod tests {
     use super::*;
 
-    fn nightly() -> ScheduleRequest {
+    fn nightly(input: &str) -> ScheduleRequest {
         ScheduleRequest {
             id: Some("nightly".to_owned()),
             orchestration: Some("Report".to_owned()),
             interval_seconds: Some(90_061.5),
-            input_text: Some("[1]".to_owned()),
+            input_text: Some(input.to_owned()),
             ..ScheduleRequest::default()
         }
     }
 
+    fn operation(sdk: Sdk, change: Change<'_>) -> (&'static str, Value) {
+        let Operation { name, input, .. } = change.for_sdk(sdk, None).expect("valid");
+        (
+            name,
+            input.map_or(Value::Null, |it| serde_json::from_str(&it).expect("JSON")),
+        )
+    }
+
     #[test]
     fn each_sdk_gets_its_own_names_and_forms() {
-        let operation = |sdk: Sdk, change| {
-            let (name, input) = sdk.operation(change).expect("valid");
-            (
-                name,
-                input.map(|it| serde_json::from_str::<Value>(&it).expect("JSON")),
-            )
-        };
-        let (python, dotnet, request) = (
-            Sdk::of("durabletask-python/1.13"),
-            Sdk::of("durabletask-dotnet/1.28"),
-            nightly(),
-        );
+        let request = nightly("[1]");
         let options = json!({ "schedule_id": "nightly", "orchestration_name": "Report", "interval_seconds": 90_061.5, "orchestration_input": [1] });
         assert_eq!(
-            operation(python, Change::Create(&request)),
-            ("create_schedule", Some(options))
+            operation(Sdk::Python, Change::Create(&request)),
+            ("create_schedule", options)
         );
         let options = json!({ "ScheduleId": "nightly", "OrchestrationName": "Report", "Interval": "1.01:01:01.5000000", "OrchestrationInput": "[1]" });
         assert_eq!(
-            operation(dotnet, Change::Create(&request)),
-            ("CreateSchedule", Some(options))
+            operation(Sdk::Dotnet, Change::Create(&request)),
+            ("CreateSchedule", options)
         );
-        assert_eq!(operation(python, Change::Pause), ("pause_schedule", None));
-        assert_eq!(operation(dotnet, Change::Resume), ("ResumeSchedule", None));
-        assert_eq!(operation(Sdk::of(""), Change::Delete), ("delete", None));
         assert_eq!(
-            [python, dotnet].map(|it| it.input_of_run("[1]".to_owned())),
-            ["[1]", "\"[1]\""]
+            operation(Sdk::Python, Change::Pause),
+            ("pause_schedule", Value::Null)
         );
+        assert_eq!(
+            operation(Sdk::Dotnet, Change::Resume),
+            ("ResumeSchedule", Value::Null)
+        );
+        assert_eq!(operation(Sdk::Go, Change::Delete), ("delete", Value::Null));
+    }
+
+    #[test]
+    fn runs_get_the_given_input_or_the_user_gets_a_warning() {
+        for (sdk, given, received, warns) in [
+            (Sdk::Dotnet, r#""sales""#, r#""sales""#, false),
+            (Sdk::Dotnet, "sales", r#""sales""#, false),
+            (Sdk::Dotnet, "[1]", r#""[1]""#, true),
+            (Sdk::Go, r#""sales""#, r#""sales""#, false),
+            (Sdk::Go, "[1]", "[1]", false),
+        ] {
+            let request = nightly(given);
+            let change = Change::Create(&request);
+            let options = operation(sdk, change).1;
+            let stored = options["OrchestrationInput"].as_str().expect("a string");
+            assert_eq!(input_of_run(sdk, stored.to_owned()), received);
+            assert_eq!(
+                change.for_sdk(sdk, None).expect("valid").warning.is_some(),
+                warns
+            );
+        }
     }
 
     #[test]
@@ -260,79 +272,8 @@ mod tests {
             input_text: Some(input.to_owned()),
             ..ScheduleRequest::default()
         };
-        let (_, options) = Sdk::Python
-            .operation(Change::Update(&request))
-            .expect("valid");
-        assert_eq!(
-            options,
-            Some(format!(r#"{{"orchestration_input":{input}}}"#))
-        );
-    }
-
-    #[test]
-    fn settings_that_a_worker_would_refuse_are_refused() {
-        validate(&nightly(), None, Time::new(1, 0)).expect("valid");
-        let time = |seconds| Some(Time::new(seconds, 0));
-        let with_id = |id: &str| ScheduleRequest {
-            id: Some(id.to_owned()),
-            ..nightly()
-        };
-        for (request, message) in [
-            (with_id(&"x".repeat(67)), "IDs of its runs"),
-            (with_id("a@b"), "cannot contain @"),
-            (
-                ScheduleRequest {
-                    orchestration_instance_id: Some("@a@b".to_owned()),
-                    ..nightly()
-                },
-                "instance ID is invalid",
-            ),
-            (
-                ScheduleRequest {
-                    end_at: time(0),
-                    ..nightly()
-                },
-                "has passed",
-            ),
-            (
-                ScheduleRequest {
-                    id: None,
-                    ..nightly()
-                },
-                "needs id",
-            ),
-            (
-                ScheduleRequest {
-                    orchestration: Some(String::new()),
-                    ..nightly()
-                },
-                "orchestration is empty",
-            ),
-            (
-                ScheduleRequest {
-                    interval_seconds: Some(0.5),
-                    ..nightly()
-                },
-                "from 1 second",
-            ),
-            (
-                ScheduleRequest {
-                    interval_seconds: Some(1e300),
-                    ..nightly()
-                },
-                "from 1 second",
-            ),
-            (
-                ScheduleRequest {
-                    start_at: time(2),
-                    end_at: time(1),
-                    ..nightly()
-                },
-                "before the start",
-            ),
-        ] {
-            let refusal = validate(&request, None, Time::new(1, 0)).expect_err("refused");
-            assert!(refusal.message().contains(message), "{}", refusal.message());
-        }
+        let operation = Change::Update(&request).for_sdk(Sdk::Python, None);
+        let expected = format!(r#"{{"orchestration_input":{input}}}"#);
+        assert_eq!(operation.expect("valid").input, Some(expected));
     }
 }

@@ -10,7 +10,6 @@
 
 mod code_mismatch;
 mod entity_failures;
-mod format;
 mod free_slots;
 mod gather;
 mod limits;
@@ -31,6 +30,7 @@ use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::{InstanceId, Timestamp};
+use longhaul_work_reports::format;
 
 use crate::queues::QueueFacts;
 use crate::render;

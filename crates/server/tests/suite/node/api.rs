@@ -5,6 +5,7 @@ mod caller_traces;
 mod compensations;
 mod counts;
 mod problems;
+mod schedules;
 
 use std::num::NonZeroU32;
 use std::process::ExitCode;

@@ -5,7 +5,8 @@ use std::time::Duration;
 use longhaul_http_types::{Phrase, phrase};
 
 /// Formats a duration, such as `12 s`, `3 min`, `2 h 5 min` or `4 days`.
-pub(super) fn duration(duration: Duration) -> Phrase {
+#[must_use]
+pub fn duration(duration: Duration) -> Phrase {
     let seconds = duration.as_secs();
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
     match seconds {
@@ -19,7 +20,8 @@ pub(super) fn duration(duration: Duration) -> Phrase {
 }
 
 /// Formats the time until a deadline. Days are rounded to the nearest, so that a new 14-day timer is not due in 13.
-pub(super) fn remaining(left: Duration) -> Phrase {
+#[must_use]
+pub fn remaining(left: Duration) -> Phrase {
     const DAY: Duration = Duration::from_secs(86_400);
     match left >= DAY {
         true => duration(left.saturating_add(DAY / 2)),
@@ -28,7 +30,8 @@ pub(super) fn remaining(left: Duration) -> Phrase {
 }
 
 /// Formats a count with the matching noun, such as `1 worker` or `3 workers`.
-pub(super) fn count(count: u64, one: &'static str, many: &'static str) -> Phrase {
+#[must_use]
+pub fn count(count: u64, one: &'static str, many: &'static str) -> Phrase {
     match count {
         1 => phrase!("1 {one}", one),
         _ => phrase!("{count} {many}", count, many),

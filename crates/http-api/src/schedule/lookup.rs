@@ -1,0 +1,131 @@
+//! Reads one schedule together with its queued operations and its problems.
+
+use longhaul_engine::InstanceKey;
+use longhaul_http_types::{ErrorCode, Schedule};
+use longhaul_partition::Recorded;
+use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Stored, duplicate_id};
+
+use super::queued::Queued;
+use crate::refusal::Refusal;
+use crate::state::{Dashboard, Hub};
+
+/// The entity for one kind of schedule and one ID. It may contain no schedule.
+pub(crate) struct Entity {
+    pub(crate) kind: Kind,
+    pub(crate) key: InstanceKey,
+    pub(crate) stored: Option<Stored>,
+    pub(crate) record: Option<Recorded>,
+}
+
+impl Entity {
+    pub(crate) async fn read(
+        dashboard: &Dashboard,
+        kind: Kind,
+        key: InstanceKey,
+    ) -> Result<Self, Refusal> {
+        let client = dashboard.router().client(&key);
+        // In this order, a change that is applied in between is seen twice instead of not at all.
+        let record = client.inspect(&key).await?.map(|it| it.record);
+        let view = match record {
+            Some(_) => client.entity(&key, false).await?,
+            None => None,
+        };
+        let stored = view.as_ref().and_then(super::read);
+        Ok(Self {
+            kind,
+            key,
+            stored,
+            record,
+        })
+    }
+
+    pub(crate) fn queued(&self) -> Queued {
+        Queued::of(self.record.as_ref())
+    }
+
+    /// Returns whether there will be a schedule after the queued changes.
+    pub(crate) fn will_exist(&self) -> bool {
+        self.queued().leaves_schedule(self.stored.as_ref())
+    }
+}
+
+/// Reads the entities that a name refers to. A schedule ID refers to one of each kind, and an entity ID only to that entity.
+pub(crate) async fn entities(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    name: &str,
+) -> Result<Vec<Entity>, Refusal> {
+    let named = Kind::of_entity(name);
+    let kinds = Kind::ALL.into_iter();
+    let kinds = kinds.filter(|kind| named.is_none_or(|(only, _)| only == *kind));
+    let id = named.map_or(name, |(_, id)| id);
+    let read = |kind: Kind| {
+        Entity::read(
+            dashboard,
+            kind,
+            InstanceKey::new(hub.id, kind.entity_id(id)),
+        )
+    };
+    futures::future::try_join_all(kinds.map(read)).await
+}
+
+/// Returns the entity of the schedule that a request changes or runs.
+pub(crate) async fn target(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    name: &str,
+) -> Result<Entity, Refusal> {
+    let entities = entities(dashboard, hub, name).await?;
+    let (mut lasting, others): (Vec<_>, Vec<_>) =
+        entities.into_iter().partition(Entity::will_exist);
+    if lasting.len() > 1 {
+        let duplicate = duplicate_id(name, &hub.name);
+        let refusal = Refusal::new(ErrorCode::FailedPrecondition, duplicate.what);
+        return Err(refusal.about("id").hint(duplicate.advice_parts));
+    }
+    let being_deleted = others.into_iter().find(|it| it.stored.is_some());
+    lasting
+        .pop()
+        .or(being_deleted)
+        .ok_or_else(|| not_found(hub, name))
+}
+
+pub(crate) fn not_found(hub: &Hub, name: &str) -> Refusal {
+    let message = format!("there is no schedule {name} in task hub {}", hub.name);
+    Refusal::not_found(message).about("id")
+}
+
+/// Returns a schedule with its problems, but without its runs. Reads the entity's record if it matters and is not given.
+pub(crate) async fn describe(
+    dashboard: &Dashboard,
+    hub: &Hub,
+    stored: &Stored,
+    record: Option<&Recorded>,
+) -> Result<Schedule, Refusal> {
+    let check = Check {
+        schedule: stored,
+        hub: &hub.name,
+        now: dashboard.timestamp(),
+        patience: dashboard.settings().overdue_after,
+    };
+    let mut inspected = None;
+    if record.is_none() && (stored.backlog > 0 || check.needs_mailbox()) {
+        let key = InstanceKey::new(hub.id, stored.entity.clone());
+        inspected = dashboard.router().client(&key).inspect(&key).await?;
+    }
+    let record = record.or(inspected.as_ref().map(|it| &it.record));
+    let mailbox = record.map(|it| Mailbox {
+        changed_at: it.changed_at,
+        pending: it.pending,
+        next_due: it.scheduled_start,
+        failures: &it.failures,
+    });
+    let run = match check.needed_run() {
+        Some(id) => dashboard.look_up(&InstanceKey::new(hub.id, id)).await?,
+        None => None,
+    };
+    Ok(Schedule {
+        problems: check.problems(mailbox, run.as_ref()),
+        ..super::shown(stored, &Queued::of(record))
+    })
+}

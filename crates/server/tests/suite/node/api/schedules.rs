@@ -1,0 +1,196 @@
+//! Cron schedules are managed through the HTTP API without a worker, and their problems reach health and metrics.
+
+use http::StatusCode;
+use longhaul_server::server::Server;
+use serde_json::{Value, json};
+
+use super::{HUB, done, get, post, until};
+use crate::node::support::{self, Http, new_dir, start};
+
+const YEARLY: &str = "0 6 1 1 *";
+
+async fn node(dir: &tempfile::TempDir) -> Server {
+    let node = start(dir, |it| it.dashboard.searches_per_second = 100_000);
+    node.await.expect("starts")
+}
+
+/// Sends a change, and returns the schedule after it.
+async fn applied(node: &Server, path: &str, body: Value) -> Value {
+    let (status, change) = post(node, &format!("{HUB}/schedules{path}?wait=30"), body).await;
+    assert_eq!(
+        (status, &change["outcome"]),
+        (StatusCode::OK, &json!("applied")),
+        "{change}"
+    );
+    change["schedule"].clone()
+}
+
+async fn create(node: &Server, id: &str, cron: &str) -> Value {
+    applied(
+        node,
+        "",
+        json!({ "id": id, "orchestration": "Report", "cron": cron }),
+    )
+    .await
+}
+
+async fn rejected(node: &Server, path: &str, body: Value) -> (u16, String) {
+    let (status, answer) = post(node, &format!("{HUB}/schedules{path}"), body).await;
+    let message = answer["error"]["message"].as_str().unwrap_or_default();
+    (status.as_u16(), message.to_owned())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cron_schedule_is_created_changed_run_and_deleted() {
+    let dir = new_dir();
+    let node = node(&dir).await;
+    let settings = json!({ "id": "report", "orchestration": "Report", "cron": YEARLY, "timeZone": "Europe/Berlin",
+        "startAt": "2100-01-01T00:00:00Z", "inputText": "{\"b\": 1.0}", "version": "2", "tags": { "team": "sales" } });
+    let created = applied(&node, "", settings.clone()).await;
+    assert_eq!(created["nextRunAt"], "2100-01-01T05:00:00.000Z");
+    let query = "cron=0+6+1+1+*&timeZone=Europe/Berlin&startAt=2100-01-01T00:00:00Z";
+    let preview = get(&node, &format!("{HUB}/cron-preview?{query}")).await;
+    assert_eq!(preview["upcoming"], created["cron"]["upcoming"]);
+    assert_eq!(preview["upcoming"][4], "2104-01-01T05:00:00.000Z");
+
+    for (path, body, status, says) in [
+        ("", settings, 409, "already exists"),
+        ("/report/resume", json!({}), 409, "not paused"),
+        (
+            "/report",
+            json!({ "intervalSeconds": 5 }),
+            400,
+            "does not support an interval",
+        ),
+        (
+            "/report",
+            json!({ "endAt": "2099-01-01T00:00:00Z" }),
+            400,
+            "would end before",
+        ),
+        (
+            "/report",
+            json!({ "version": "v".repeat(10_000) }),
+            400,
+            "version",
+        ),
+        ("/other/pause", json!({}), 404, "no schedule other"),
+    ] {
+        let (found, message) = rejected(&node, path, body).await;
+        assert!(
+            found == status && message.contains(says),
+            "{path}: {found} {message}"
+        );
+    }
+
+    let started = done(&node, &format!("{HUB}/schedules/report/run"), json!({})).await;
+    let runs = get(&node, &format!("{HUB}/schedules/report")).await["runs"].clone();
+    assert_eq!(runs[0]["instanceId"], started["instanceId"]);
+    assert_eq!(
+        (&runs[0]["version"], &runs[0]["tags"]),
+        (&json!("2"), &json!({ "team": "sales" }))
+    );
+    assert_eq!(
+        get(&node, &format!("{HUB}/schedules?runs=true")).await["items"][0]["runs"],
+        runs
+    );
+
+    let (status, queued) = post(
+        &node,
+        &format!("{HUB}/schedules/report"),
+        json!({ "version": "3" }),
+    )
+    .await;
+    assert_eq!(
+        (status, queued),
+        (
+            StatusCode::ACCEPTED,
+            json!({ "instanceId": created["entityId"] })
+        )
+    );
+    let paused = applied(&node, "/report/pause", json!({})).await;
+    assert_eq!(
+        (&paused["status"], &paused["cron"]["upcoming"]),
+        (&json!("Paused"), &json!([]))
+    );
+    let cleared = applied(
+        &node,
+        "/report",
+        json!({ "clear": ["version", "startAt"], "overlap": "allow" }),
+    )
+    .await;
+    assert!(
+        cleared["version"].is_null() && cleared["startAt"].is_null(),
+        "{cleared}"
+    );
+    assert_eq!(cleared["orchestrationInput"]["text"], "{\"b\": 1.0}");
+    assert_eq!(
+        applied(&node, "/report/delete", json!({})).await,
+        Value::Null
+    );
+    assert_eq!(
+        get(&node, &format!("{HUB}/schedules")).await["items"],
+        json!([])
+    );
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_one_of_several_concurrent_creations_is_applied() {
+    let dir = new_dir();
+    let node = node(&dir).await;
+    let path = format!("{HUB}/schedules?wait=30");
+    let create = |n: u32| {
+        post(
+            &node,
+            &path,
+            json!({ "id": "a", "orchestration": format!("Report{n}"), "cron": YEARLY }),
+        )
+    };
+    let answers = futures::future::join_all((0..8).map(create)).await;
+    let applied = Vec::from_iter(answers.iter().filter(|(_, it)| it["outcome"] == "applied"));
+    assert_eq!(applied.len(), 1, "{answers:?}");
+    let others = answers
+        .iter()
+        .filter(|(_, it)| it.to_string().contains("already exists"));
+    assert_eq!(others.count(), 7, "{answers:?}");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn skipped_runs_are_reported_until_the_advice_is_followed() {
+    let dir = new_dir();
+    let node = node(&dir).await;
+    create(&node, "sync", "* * * * * *").await;
+    let is_skipping = |it: &Value| it["problems"].to_string().contains("runsSkipped");
+    let schedule = until(&node, &format!("{HUB}/schedules/sync"), is_skipping).await;
+    assert_eq!(
+        schedule["runs"].as_array().map(Vec::len),
+        Some(1),
+        "{schedule}"
+    );
+    assert!(schedule["cron"]["skipped"].as_u64() > Some(0), "{schedule}");
+
+    let is_reported = |it: &Value| it.to_string().contains("schedule-runs-skipped");
+    let health = until(&node, "/api/v1/health", is_reported).await;
+    assert!(
+        health
+            .to_string()
+            .contains("schedule set sync --overlap allow --hub default"),
+        "{health}"
+    );
+    let port = support::dashboard_port(&node);
+    let gauge = async |value: u32| {
+        let page = support::get(port, Http::One, "/metrics").await.1;
+        let line = format!(
+            r#"longhaul_schedule_problems{{hub="default",problem="runs_skipped"}} {value}"#
+        );
+        assert!(page.lines().any(|it| it == line), "{page}");
+    };
+    gauge(1).await;
+
+    applied(&node, "/sync", json!({ "overlap": "allow" })).await;
+    until(&node, "/api/v1/health", |it| !is_reported(it)).await;
+    gauge(0).await;
+    node.stop().await;
+}

@@ -1,0 +1,363 @@
+//! Finds the reasons why a schedule doesn't start its runs as intended.
+//!
+//! The state of a healthy schedule is usually enough to tell. [`Check`] says which other facts the caller has to read.
+
+use std::time::Duration;
+
+use longhaul_cron::{Gap, GapReason};
+use longhaul_engine::InstanceView;
+use longhaul_engine::entity::{FailureCount, Failures};
+use longhaul_engine::history::failure::innermost;
+use longhaul_http_types::{Phrase, ScheduleProblem, ScheduleProblemKind, ScheduleStatus, phrase};
+use longhaul_types::{InstanceId, Timestamp, excerpt};
+
+use super::{Interval, Kind, SCHEDULE_ID_CHARS_MAX, State, Stored, timestamp};
+use crate::format;
+
+/// How long missed runs are reported.
+const MISSED_WINDOW: Duration = Duration::from_secs(3_600);
+
+/// Assumed maximum difference between the clocks of a worker and the server.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
+
+/// Maximum length of a quoted error.
+const ERROR_CHARS_MAX: usize = 300;
+
+/// The check of one schedule.
+#[derive(Clone, Copy, Debug)]
+pub struct Check<'a> {
+    /// The schedule.
+    pub schedule: &'a Stored,
+    /// Name of its task hub.
+    pub hub: &'a str,
+    /// The current time.
+    pub now: Timestamp,
+    /// How late a run can be before that is a problem.
+    pub patience: Duration,
+}
+
+/// The operations of a schedule's entity.
+#[derive(Clone, Copy, Debug)]
+pub struct Mailbox<'a> {
+    /// When the entity last ran an operation.
+    pub changed_at: Timestamp,
+    /// Number of operations that are queued or at a worker.
+    pub pending: u64,
+    /// When the next scheduled operation is due.
+    pub next_due: Option<Timestamp>,
+    /// The operations that have failed.
+    pub failures: &'a Failures,
+}
+
+impl Check<'_> {
+    /// Returns whether [`Check::problems`] needs the schedule's [`Mailbox`].
+    #[must_use]
+    pub fn needs_mailbox(&self) -> bool {
+        self.is_active() && self.schedule.backlog == 0 && self.delay().is_some()
+    }
+
+    /// Returns the run that [`Check::problems`] needs, if any.
+    #[must_use]
+    pub fn needed_run(&self) -> Option<InstanceId> {
+        let id = match &self.schedule.state {
+            _ if !self.is_active() => return None,
+            State::Cron(it) => current_overlap(it)?.0.to_owned(),
+            State::Interval(it) => {
+                let last = it.last_run_at?;
+                let is_needed = it.instance_id.is_some() || self.may_have_missed(it);
+                is_needed.then(|| it.run_id(self.schedule.id(), last))?
+            }
+            State::External => return None,
+        };
+        InstanceId::parse(&id).ok()
+    }
+
+    /// Returns the problems, most serious first. `run` is the instance that [`Check::needed_run`] names, if it exists.
+    #[must_use]
+    pub fn problems(
+        &self,
+        mailbox: Option<Mailbox<'_>>,
+        run: Option<&InstanceView>,
+    ) -> Vec<ScheduleProblem> {
+        let open_run = run.filter(|it| !it.status.is_terminal());
+        let problems = match &self.schedule.state {
+            _ if !self.is_active() => Vec::new(),
+            State::Cron(it) => vec![
+                self.ahead(it),
+                self.late(mailbox).or_else(|| self.unanswered(it)),
+                open_run.and_then(|_| self.overlapping(it)),
+                self.outage(it),
+            ],
+            State::Interval(it) => vec![
+                self.late(mailbox),
+                self.invalid_run_id(it),
+                open_run.and_then(|run| self.id_in_use(it, run)),
+                run.and_then(|run| self.started_late(it, run)),
+            ],
+            State::External => Vec::new(),
+        };
+        problems.into_iter().flatten().collect()
+    }
+
+    fn is_active(&self) -> bool {
+        self.schedule.status() == Some(ScheduleStatus::Active)
+    }
+
+    /// Returns how late the next run is, if that exceeds the patience.
+    fn delay(&self) -> Option<Duration> {
+        let due = match &self.schedule.state {
+            State::Cron(it) => it.next_run_at?.into(),
+            State::Interval(it) => {
+                // After a change, the schedule signals itself at once to compute its next run.
+                let next = it.next_run_at.map(|it| timestamp(it.time));
+                let due = next.unwrap_or(self.schedule.changed_at);
+                let has_ended = it.end_at.is_some_and(|end| timestamp(end.time) < due);
+                (!has_ended).then_some(due)?
+            }
+            State::External => return None,
+        };
+        Some(self.now.since(due)).filter(|it| *it > self.patience)
+    }
+
+    fn late(&self, mailbox: Option<Mailbox<'_>>) -> Option<ScheduleProblem> {
+        let delay = self.delay()?;
+        match mailbox {
+            // The state that was read is out of date.
+            Some(it) if it.changed_at != self.schedule.changed_at => None,
+            // A signal for a later time is left over from earlier settings.
+            Some(it) if it.pending == 0 && it.next_due.is_none_or(|due| due > self.now) => {
+                Some(self.stopped(delay, it))
+            }
+            _ => Some(self.overdue(delay)),
+        }
+    }
+
+    fn stopped(&self, delay: Duration, mailbox: Mailbox<'_>) -> ScheduleProblem {
+        let mut what = phrase!(
+            "schedule {id} stopped {ago} ago, because the signal for its next run was lost",
+            id = self.id(),
+            ago = format::duration(delay),
+        );
+        let failures = [&mailbox.failures.dropped, &mailbox.failures.failed];
+        let mut failures = failures.into_iter().flatten();
+        let cause = failures.find(|it| it.at == mailbox.changed_at);
+        if let Some(failure) = cause {
+            what += phrase!(": {error}", error = Phrase::quote(last_error(failure)));
+        }
+        let first = match &self.schedule.state {
+            State::Cron(_) => "",
+            _ => "make sure that a worker with scheduled tasks enabled is connected, then ",
+        };
+        problem(
+            ScheduleProblemKind::Stopped,
+            what,
+            Phrase::from(first) + self.restart(),
+        )
+    }
+
+    fn overdue(&self, delay: Duration) -> ScheduleProblem {
+        let what = phrase!(
+            "schedule {id} is overdue by {delay}",
+            id = self.id(),
+            delay = format::duration(delay),
+        );
+        let first = match &self.schedule.state {
+            State::Cron(_) => {
+                "check that all partitions are available and that the task hub is not paused"
+            }
+            _ => "start a worker with scheduled tasks enabled",
+        };
+        let advice = phrase!(
+            "{first}; `longhaul entity why {entity} --hub {hub}` shows what the schedule is waiting for",
+            first,
+            entity = Phrase::name(self.schedule.entity.as_str()),
+            hub = Phrase::name(self.hub),
+        );
+        problem(ScheduleProblemKind::Overdue, what, advice)
+    }
+
+    /// Reports a due time whose overlap check takes too long.
+    fn unanswered(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+        let delay = self.now.since(cron.pending?.into());
+        let has_waited = self.now.since(self.schedule.changed_at) > self.patience;
+        has_waited.then(|| self.overdue(delay))
+    }
+
+    fn ahead(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+        cron.is_ahead(self.now.into()).then(|| {
+            let what = phrase!(
+                "schedule {id} has stopped, because a wrong clock moved it into the future",
+                id = self.id(),
+            );
+            problem(ScheduleProblemKind::Stopped, what, self.restart())
+        })
+    }
+
+    fn invalid_run_id(&self, interval: &Interval) -> Option<ScheduleProblem> {
+        let run = interval.run_id(self.schedule.id(), interval.next_run_at?);
+        let invalid = InstanceId::parse(&run).err()?;
+        let what = phrase!(
+            "schedule {id} cannot start its runs, because their instance IDs are invalid: {invalid}",
+            id = self.id(),
+            invalid = Phrase::quote(invalid),
+        );
+        let mut advice = phrase!(
+            "choose an instance ID for all runs with `longhaul schedule set {id} --instance-id ID --hub {hub}`",
+            id = self.id(),
+            hub = Phrase::name(self.hub),
+        );
+        if interval.instance_id.is_none() {
+            advice += phrase!(
+                ", or recreate the schedule with an ID of at most {max} characters",
+                max = SCHEDULE_ID_CHARS_MAX,
+            );
+        }
+        Some(problem(ScheduleProblemKind::CannotStart, what, advice))
+    }
+
+    fn overlapping(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+        let (run, gap) = current_overlap(cron)?;
+        let mut problem = self.skipped(format::count(gap.count, "run", "runs"), run);
+        problem.advice_parts += phrase!(
+            "; to allow overlapping runs, use `longhaul schedule set {id} --overlap allow --hub {hub}`",
+            id = self.id(),
+            hub = Phrase::name(self.hub),
+        );
+        problem.advice = problem.advice_parts.plain();
+        Some(problem)
+    }
+
+    /// Reports the due times since a run with the fixed instance ID began. The SDKs don't notice that these started nothing.
+    fn id_in_use(&self, interval: &Interval, run: &InstanceView) -> Option<ScheduleProblem> {
+        let (id, period) = (interval.instance_id.as_ref()?, interval.period()?);
+        let tolerance = CLOCK_TOLERANCE.min(period / 2);
+        let blocked = timestamp(interval.last_run_at?.time).since(run.created_at + tolerance);
+        let count = u64::try_from(blocked.as_nanos().div_ceil(period.as_nanos())).ok()?;
+        let runs = Phrase::from("about ") + format::count(count, "run", "runs");
+        (count > 0).then(|| self.skipped(runs, id))
+    }
+
+    fn skipped(&self, runs: Phrase, blocker: &str) -> ScheduleProblem {
+        let run = Phrase::name(blocker);
+        let what = phrase!(
+            "schedule {id} has skipped {runs}, because {run} has not finished",
+            id = self.id(),
+            runs,
+            run,
+        );
+        let advice = phrase!(
+            "see what that run is waiting for with `longhaul instance why {run} --hub {hub}`, and terminate it if it is stuck",
+            run,
+            hub = Phrase::name(self.hub),
+        );
+        problem(ScheduleProblemKind::RunsSkipped, what, advice)
+    }
+
+    fn outage(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+        let is_recent = self.now.since(cron.missed_at?.into()) < MISSED_WINDOW;
+        let gap = cron.gaps.iter().find(|it| it.reason == GapReason::Outage)?;
+        let more = "; to catch up on more runs after an outage, allow overlapping runs and lengthen the catch-up window";
+        is_recent.then(|| self.missed(gap.count, "during an outage", more))
+    }
+
+    /// Returns whether the schedule has recently jumped over due times. A pause or an update looks the same.
+    fn may_have_missed(&self, interval: &Interval) -> bool {
+        let times = interval.last_run_at.zip(interval.next_run_at);
+        let Some(((last, next), period)) = times.zip(interval.period()) else {
+            return false;
+        };
+        let step = timestamp(next.time).since(timestamp(last.time));
+        step / 2 >= period && self.now.since(self.schedule.changed_at) < MISSED_WINDOW
+    }
+
+    /// Reports the due times that passed while the last run waited for a worker to start it.
+    fn started_late(&self, interval: &Interval, run: &InstanceView) -> Option<ScheduleProblem> {
+        let delay = run.created_at.since(timestamp(interval.last_run_at?.time));
+        let count = u64::try_from(delay.as_nanos() / interval.period()?.as_nanos()).ok()?;
+        let is_recent = self.now.since(run.created_at) < MISSED_WINDOW;
+        let is_missed = count > 0 && delay > self.patience && self.may_have_missed(interval);
+        let more = "; a cron schedule does not depend on a worker, and can catch up";
+        (is_missed && is_recent).then(|| self.missed(count, "while no worker ran it", more))
+    }
+
+    fn missed(&self, count: u64, when: &'static str, more: &'static str) -> ScheduleProblem {
+        let what = phrase!(
+            "schedule {id} missed {runs} {when}",
+            id = self.id(),
+            runs = format::count(count, "run", "runs"),
+            when,
+        );
+        let advice = phrase!(
+            "if you need an extra run, start it with `longhaul schedule run {id} --hub {hub}`{more}",
+            id = self.id(),
+            hub = Phrase::name(self.hub),
+            more,
+        );
+        problem(ScheduleProblemKind::RunsMissed, what, advice)
+    }
+
+    fn restart(&self) -> Phrase {
+        phrase!(
+            "restart the schedule with `longhaul schedule pause {id} --hub {hub}` and `longhaul schedule resume {id} --hub {hub}`",
+            id = self.id(),
+            hub = Phrase::name(self.hub),
+        )
+    }
+
+    fn id(&self) -> Phrase {
+        Phrase::name(self.schedule.id())
+    }
+}
+
+/// Returns the run that has blocked the most recent due time, and the due times that it has blocked.
+fn current_overlap(cron: &longhaul_cron::Schedule) -> Option<(&str, &Gap)> {
+    let gap = cron.gaps.front()?;
+    let is_current = cron.runs.front().is_none_or(|last| *last < gap.to)
+        && cron.settings.overlap == longhaul_cron::Overlap::Skip
+        && cron.next_run_at.is_some();
+    match &gap.reason {
+        GapReason::Overlap(run) if is_current => Some((run, gap)),
+        _ => None,
+    }
+}
+
+/// Returns the problem of two schedules with the same ID. The server cannot prevent an SDK from creating the second one.
+#[must_use]
+pub fn duplicate_id(id: &str, hub: &str) -> ScheduleProblem {
+    let what = phrase!(
+        "a cron schedule and an interval schedule both have the ID {id}",
+        id = Phrase::name(id),
+    );
+    let [cron, interval] = Kind::ALL.map(|kind| Phrase::name(kind.entity_id(id).as_str()));
+    let advice = phrase!(
+        "delete one of them with `longhaul schedule delete {cron} --hub {hub}` or `longhaul schedule delete {interval} --hub {hub}`",
+        cron,
+        interval,
+        hub = Phrase::name(hub),
+    );
+    problem(ScheduleProblemKind::DuplicateId, what, advice)
+}
+
+/// Returns the beginning of the error message of an entity's last failed operation.
+#[must_use]
+pub fn last_error(failures: &FailureCount) -> String {
+    let error = match innermost(&failures.details).unwrap_or_default() {
+        ("", "") => "no error was reported",
+        (kind, "") => kind,
+        (_, message) => message,
+    };
+    excerpt::beginning(error, ERROR_CHARS_MAX).into_owned()
+}
+
+fn problem(kind: ScheduleProblemKind, what: Phrase, advice: Phrase) -> ScheduleProblem {
+    ScheduleProblem {
+        kind,
+        what: what.plain(),
+        what_parts: what,
+        advice: advice.plain(),
+        advice_parts: advice,
+    }
+}
+
+#[cfg(test)]
+mod tests;
