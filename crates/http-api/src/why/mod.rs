@@ -11,7 +11,6 @@
 pub(crate) mod clock;
 mod code_mismatch;
 mod entity_failures;
-mod format;
 mod free_slots;
 mod gather;
 mod limits;
@@ -32,6 +31,7 @@ use longhaul_limiter::Account;
 use longhaul_partition::{Awaited, Inspection};
 use longhaul_proto::admin::v1::WorkerStream;
 use longhaul_types::{InstanceId, Timestamp};
+use longhaul_work_reports::format;
 
 use crate::queues::QueueFacts;
 use crate::render;
