@@ -162,9 +162,7 @@ impl Check<'_> {
             delay = format::duration(delay),
         );
         let first = match &self.schedule.state {
-            State::Cron(_) => {
-                "check that all partitions are available and that the task hub is not paused"
-            }
+            State::Cron(_) => "check that all partitions are available and that the cluster is not sealed",
             _ => "start a worker with scheduled tasks enabled",
         };
         let advice = phrase!(
