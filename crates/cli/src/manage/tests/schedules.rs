@@ -67,7 +67,7 @@ async fn creation_prints_the_next_runs_in_the_zone_of_the_schedule() {
     let api = FakeApi::start().await;
     let change =
         json!({ "instanceId": "@schedule@sales", "outcome": "applied", "schedule": cron("sales") });
-    api.answer(202, change);
+    api.answer(200, change);
     let line = "schedule create sales --orchestration Report --time-zone Europe/Berlin --input [1] --version 2.0 \
                 --tag a=b --tag c=d --overlap allow --catch-up 2h --start 10m --cron";
     let words = Vec::from_iter(line.split(' ').chain(["0 6 * * MON-FRI"]));
@@ -120,7 +120,7 @@ async fn only_a_rejected_change_fails() {
     ] {
         let api = FakeApi::start().await;
         change["instanceId"] = json!("@schedule@a");
-        api.answer(202, change);
+        api.answer(200, change);
         let ended = typed(&api, &["schedule", "pause", "a"]).await;
         let output = ended.results + &ended.message;
         assert_eq!((ended.code, &*output), (code, printed));
@@ -131,7 +131,7 @@ async fn only_a_rejected_change_fails() {
 async fn a_warning_goes_to_standard_error() {
     let api = FakeApi::start().await;
     let change = json!({ "instanceId": "@schedule@a", "outcome": "applied", "warning": "runs receive a string" });
-    api.answer(202, change);
+    api.answer(200, change);
     let ended = typed(&api, &["schedule", "set", "a", "--input", "{}"]).await;
     assert_eq!((ended.code, &*ended.results), (0, "a: updated\n"));
     assert_eq!(ended.progress, "warning: runs receive a string\n");
