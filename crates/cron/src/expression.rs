@@ -16,31 +16,37 @@ const EXPRESSION_BYTES_MAX: usize = 1_024;
 const FORMAT: &str = "use five fields (minute, hour, day of month, month, day of week), such as \"0 6 * * MON-FRI\", or six \
                       with the second first";
 
-/// The name of each field, and the hint for an invalid value.
-const FIELDS: [(&str, &str); 6] = [
+/// The name of each field, its number of values, and the hint for an invalid value.
+const FIELDS: [(&str, u32, &str); 6] = [
     (
         "second",
-        "use 0 to 59, *, a list (0,30), a range (0-9) or a step (*/5 or 2-59/5)",
+        60,
+        "use 0 to 59, *, a list (0,30), an ascending range (0-9) or a step (*/5)",
     ),
     (
         "minute",
-        "use 0 to 59, *, a list (0,30), a range (0-9) or a step (*/5 or 2-59/5)",
+        60,
+        "use 0 to 59, *, a list (0,30), an ascending range (0-9) or a step (*/5)",
     ),
     (
         "hour",
-        "use 0 to 23, *, a list (6,18), a range (9-17) or a step (*/2 or 1-23/2)",
+        24,
+        "use 0 to 23, *, a list (6,18), ascending ranges (22-23,0-2) or a step (*/2)",
     ),
     (
         "day of the month",
-        "use 1 to 31, *, a list (1,15), a range (1-7), a step (*/2), or L for the last day",
+        31,
+        "use 1 to 31, *, a list (1,15), an ascending range (1-7), a step (*/2), or L for the last day",
     ),
     (
         "month",
-        "use 1 to 12, JAN to DEC, *, a list (1,7), a range (1-3) or a step (*/3)",
+        12,
+        "use 1 to 12, JAN to DEC, *, a list (1,7), an ascending range (1-3) or a step (*/3)",
     ),
     (
         "day of the week",
-        "use SUN to SAT, 0 to 7 (both are Sunday), *, a list (SAT,SUN) or a range (MON-FRI)",
+        7,
+        "use SUN to SAT, 0 to 7 (both are Sunday), *, a list (SAT,SUN) or an ascending range (MON-FRI)",
     ),
 ];
 
@@ -84,7 +90,8 @@ impl Expression {
     /// Describes the expression in English, such as "At 06:00, on Monday."
     #[must_use]
     pub fn describe(&self) -> String {
-        self.cron.describe()
+        // The library joins days of the month and days of the week with "and", although either one is enough.
+        self.cron.describe().replace(", and on ", ", or on ")
     }
 
     /// Formats a time with the UTC offset that the time zone has then, such as `2027-01-04T06:00:00+01:00`.
@@ -108,13 +115,27 @@ fn parse_cron(text: &str) -> Result<Cron, Invalid> {
         return Err(invalid(reason, "set the time zone separately"));
     }
     let fields = text.split_whitespace().count();
-    let is_nickname = fields == 1 && text.trim_start().starts_with('@');
+    let is_nickname = text.trim_start().starts_with('@');
     if !is_nickname && !(5..=6).contains(&fields) {
         let plural = if fields == 1 { "" } else { "s" };
         return Err(invalid(format!("it has {fields} field{plural}"), FORMAT));
     }
+    for (field, (name, values, _)) in text.split_whitespace().rev().zip(FIELDS.into_iter().rev()) {
+        let mut steps = field
+            .split(',')
+            .filter_map(|it| it.split_once('/')?.1.parse::<u32>().ok());
+        if let Some(step) = steps.find(|it| *it > values) {
+            let reason = format!("a step of {step} is too large for the {name}");
+            return Err(invalid(
+                reason,
+                "use the next larger field, because a step starts over when its field does",
+            ));
+        }
+    }
     let parser = CronParser::builder()
         .year(Year::Disallowed)
+        // Allows `5/15`, as Quartz and Kubernetes do.
+        .sloppy_ranges(true)
         .fixed_time_rule(FixedTimeRule::NoWildcard)
         .build();
     parser.parse(text).map_err(|error| {
@@ -133,7 +154,7 @@ fn parse_cron(text: &str) -> Result<Cron, Invalid> {
         });
         match wrong {
             Some((index, field)) => {
-                let (name, hint) = FIELDS[index];
+                let (name, _, hint) = FIELDS[index];
                 invalid(format!("{field:?} is not a valid {name}"), hint)
             }
             None => invalid(error.to_string(), FORMAT),

@@ -123,8 +123,8 @@ impl Entity<'_> {
             (Request::Pause, Some(schedule)) => schedule.set_paused(true, now),
             (Request::Resume, Some(schedule)) => schedule.set_paused(false, now),
             (Request::Watch(run), Some(schedule)) => {
-                let action = schedule.watch(run);
-                self.send(action);
+                let actions = schedule.watch(run);
+                self.send(actions);
             }
         }
         Ok(())

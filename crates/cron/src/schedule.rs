@@ -9,6 +9,11 @@ use crate::{Changes, Expression, Invalid, Overlap, Second, Settings, run_id};
 /// Maximum number of runs that start after one outage.
 const CATCH_UP_RUNS_MAX: usize = 100;
 
+/// Maximum number of runs that start together, and the maximum size of their inputs and tags unless there is only one. The leader
+/// runs many schedules at once, so a catch-up has to take several steps to fit into memory.
+const STEP_RUNS_MAX: usize = 10;
+const STEP_BYTES_MAX: usize = 64 << 10;
+
 /// Maximum number of due times that are counted after one outage.
 const COUNTED_MAX: usize = 1_000;
 
@@ -109,7 +114,7 @@ impl Schedule {
     }
 
     /// Returns whether a clock that was far ahead has moved the schedule into the future. It then starts no run until that time,
-    /// unless it is updated, or paused and resumed.
+    /// unless it is paused and resumed.
     #[must_use]
     pub fn is_ahead(&self, now: Second) -> bool {
         self.handled_until > now.plus(AHEAD_SECONDS_MAX)
@@ -142,12 +147,17 @@ impl Schedule {
     pub(crate) fn update(&mut self, changes: Changes, now: Second) -> Result<(), Invalid> {
         let settings = self.settings.clone().with(changes);
         settings.validate(now)?;
+        self.end_catch_up(now);
         self.settings = settings;
         self.continue_from(now);
         Ok(())
     }
 
     pub(crate) fn set_paused(&mut self, paused: bool, now: Second) {
+        self.end_catch_up(now);
+        if self.is_ahead(now) && !paused {
+            (self.handled_until, self.pending) = (now, None);
+        }
         if let Some(due) = self.pending.take_if(|_| paused) {
             self.record_gap(due, due, 1, GapReason::Paused);
         }
@@ -155,10 +165,17 @@ impl Schedule {
         self.continue_from(now);
     }
 
-    fn continue_from(&mut self, now: Second) {
-        if self.handled_until < now || self.is_ahead(now) {
-            self.handled_until = now;
+    /// Records the due times that a catch-up has not reached yet as missed.
+    fn end_catch_up(&mut self, now: Second) {
+        let first = self.next_run_at.filter(|it| *it <= now);
+        if let Some((first, expression)) = first.zip(self.settings.expression().ok()) {
+            let left = self.unhandled(&expression, now);
+            self.record_missed(first, &left, now);
         }
+    }
+
+    fn continue_from(&mut self, now: Second) {
+        self.handled_until = self.handled_until.max(now);
         self.modified_at = now;
         // If that signal is still on its way, a second one does no harm.
         self.wake_at.take_if(|it| *it <= now);
@@ -182,32 +199,50 @@ impl Schedule {
         checked.cloned().map(Action::Check).collect()
     }
 
-    /// Returns the due times up to `now` that may still start, earliest first, and records the others as missed.
+    /// Returns the next due times up to `now` that may still start, earliest first, and records the earlier ones as missed.
     fn take_due(&mut self, expression: &Expression, first: Second, now: Second) -> Vec<Second> {
         let first = self.pending.unwrap_or(first);
-        let times = self
-            .settings
-            .due_between(expression, self.handled_until, now);
-        let mut runs = Vec::from_iter(times.chain(self.pending.take()).take(COUNTED_MAX));
+        let mut runs = self.unhandled(expression, now);
+        runs.extend(self.pending.take());
         let runs_max = match self.settings.overlap {
             Overlap::Skip => 1,
             Overlap::Allow => CATCH_UP_RUNS_MAX,
         };
         let in_time = runs.iter().take_while(|due| !self.is_too_late(**due, now));
         let missed = runs.split_off(in_time.take(runs_max).count());
+        self.record_missed(first, &missed, now);
+        runs.reverse();
+        let step = STEP_BYTES_MAX / self.settings.content_bytes().max(1);
+        let later = runs.split_off(step.clamp(1, STEP_RUNS_MAX).min(runs.len()));
+        self.handled_until = later.first().map_or(now, |it| it.plus(-1));
+        self.next_run_at = self
+            .settings
+            .due_after(expression, self.handled_until)
+            .next();
+        runs
+    }
+
+    /// Returns the latest due times up to `now` that have not been handled, latest first.
+    fn unhandled(&self, expression: &Expression, now: Second) -> Vec<Second> {
+        let times = self
+            .settings
+            .due_between(expression, self.handled_until, now);
+        // A clock that was ahead may have started some of them early.
+        let times = times.filter(|it| !self.runs.contains(it));
+        times.take(COUNTED_MAX).collect()
+    }
+
+    /// Records an outage that began at `first`. `missed` has its latest due times, latest first.
+    fn record_missed(&mut self, first: Second, missed: &[Second], now: Second) {
         if let Some(&last) = missed.first() {
-            self.missed_at = Some(now);
             self.record_gap(
                 first.min(last),
                 last,
                 missed.len() as u64,
                 GapReason::Outage,
             );
+            self.missed_at = Some(now);
         }
-        self.handled_until = now;
-        self.next_run_at = self.settings.due_after(expression, now).next();
-        runs.reverse();
-        runs
     }
 
     fn is_too_late(&self, due: Second, now: Second) -> bool {
@@ -234,12 +269,16 @@ impl Schedule {
         None
     }
 
-    /// Includes an instance in later overlap checks. A pending due time needs its reply, too.
-    pub(crate) fn watch(&mut self, run: String) -> Option<Action> {
+    /// Includes an instance in the overlap checks. Checks all runs, so that finished ones make room.
+    pub(crate) fn watch(&mut self, run: String) -> Vec<Action> {
         if !self.open_runs.contains(&run) {
-            remember(&mut self.open_runs, run.clone());
+            // The oldest run is the one that is most likely stuck.
+            if self.open_runs.len() == REMEMBERED_MAX {
+                self.open_runs.pop_front();
+            }
+            self.open_runs.push_front(run);
         }
-        self.pending.map(|_| Action::Check(run))
+        self.open_runs.iter().cloned().map(Action::Check).collect()
     }
 
     fn start(&mut self, due: Second) -> Action {

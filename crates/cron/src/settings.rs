@@ -164,6 +164,12 @@ impl Settings {
         times.take_while(move |it| *it > time)
     }
 
+    /// Returns the size of the input and the tags.
+    pub(crate) fn content_bytes(&self) -> usize {
+        let tags = self.tags.iter().map(|(key, value)| key.len() + value.len());
+        self.input.as_ref().map_or(0, String::len) + tags.sum::<usize>()
+    }
+
     fn not_before_start(&self, time: Second) -> Second {
         self.start_at.map_or(time, |start| time.max(start.plus(-1)))
     }
@@ -189,8 +195,7 @@ impl Settings {
                 "choose a longer one, because a run can start a few seconds late even without an outage",
             ));
         }
-        let tags = self.tags.iter().map(|(key, value)| key.len() + value.len());
-        let bytes = self.input.as_ref().map_or(0, String::len) + tags.sum::<usize>();
+        let bytes = self.content_bytes();
         if bytes > CONTENT_BYTES_MAX {
             return Err(Invalid::new(
                 "inputText",

@@ -65,6 +65,7 @@ fn the_documented_forms_are_accepted() {
     for (cron, first) in [
         ("15 * * * * *", "2027-01-04T12:00:15"),
         ("@monthly", "2027-02-01T00:00:00"),
+        ("5/15 * * * *", "2027-01-04T12:05:00"),
         ("0 0 L FEB ?", "2027-02-28T00:00:00"),
         ("0 0 29 2 *", "2028-02-29T00:00:00"),
         ("0 0 * * FRI#2", "2027-01-08T00:00:00"),
@@ -75,6 +76,14 @@ fn the_documented_forms_are_accepted() {
         let found = next(cron, "UTC", "2027-01-04T12:00:00Z", 1);
         assert_eq!(found, [format!("{first}+00:00")], "{cron}");
     }
+}
+
+#[test]
+fn the_description_says_that_either_day_field_is_enough() {
+    let description = Expression::parse("0 9 1-7 * MON", "UTC")
+        .expect("valid")
+        .describe();
+    assert!(description.contains(", or on Monday"), "{description}");
 }
 
 #[test]
@@ -91,6 +100,8 @@ fn a_rejection_names_the_setting_and_the_reason() {
             "cron",
             "not a valid day of the week",
         ),
+        ("*/90 * * * *", "UTC", "cron", "too large for the minute"),
+        ("@every 5m", "UTC", "cron", "@every 5m is not supported"),
         ("@reboot", "UTC", "cron", "@reboot is not supported"),
         ("CRON_TZ=UTC 0 6 * * *", "UTC", "cron", "time zone"),
         ("0 6 * * *", "Berlin", "timeZone", "not a known time zone"),

@@ -263,6 +263,8 @@ fn a_long_outage_starts_and_counts_a_bounded_number_of_runs() {
     let mut leader = Leader::with(every_minute(Overlap::Allow));
     let year = 365 * 86_400;
     leader.be_down_until(year);
+    assert_eq!(leader.started.len(), 10);
+    leader.run_until(year + 5);
     assert_eq!(
         leader.started,
         Vec::from_iter((0..100).rev().map(|it| year - it * 60))
@@ -271,6 +273,32 @@ fn a_long_outage_starts_and_counts_a_bounded_number_of_runs() {
         leader.gaps(),
         [gap(60, year - 6_000, 900, GapReason::Outage)]
     );
+}
+
+#[test]
+fn runs_with_large_inputs_catch_up_singly_and_a_pause_records_the_rest_as_missed() {
+    let mut leader = Leader::with(Changes {
+        input: Some("1".repeat(60_000)),
+        ..every_minute(Overlap::Allow)
+    });
+    leader.be_down_until(300);
+    assert_eq!(leader.started, [60]);
+    leader.request(&Request::Pause);
+    leader.run_until(400);
+    assert_eq!(leader.started, [60, 120]);
+    assert_eq!(leader.gaps(), [gap(180, 300, 3, GapReason::Outage)]);
+}
+
+#[test]
+fn manual_runs_do_not_make_it_forget_an_unfinished_run() {
+    let mut leader = Leader::with(every_minute(Overlap::Skip));
+    leader.run_until(60);
+    for number in 0..20 {
+        leader.enqueue(&Request::Watch(format!("manual-{number}")));
+    }
+    leader.be_down_until(61);
+    leader.run_until(120);
+    assert_eq!(leader.started, [60]);
 }
 
 #[test]
@@ -365,6 +393,13 @@ fn resuming_repairs_a_schedule_that_a_wrong_clock_has_moved_ahead() {
     assert!(schedule.take_wake_up().is_some() && schedule.is_ahead(ORIGIN));
     schedule.set_paused(false, ORIGIN);
     assert_eq!(schedule.take_wake_up(), Some(ORIGIN.plus(60)));
+    let (before, started_early) = (ORIGIN.plus(540), ORIGIN.plus(600));
+    assert_eq!(schedule.runs, [started_early]);
+    schedule
+        .update(every_minute(Overlap::Allow), before)
+        .expect("valid");
+    assert_eq!(schedule.advance(started_early), []);
+    assert_eq!(schedule.advance(ORIGIN.plus(660)).len(), 1);
 }
 
 #[test]
@@ -389,8 +424,10 @@ proptest! {
     #[test]
     fn each_due_time_is_started_skipped_or_missed_exactly_once(
         steps in prop::collection::vec((0..6u8, 0..200_000u64), 1..40),
+        is_large in any::<bool>(),
     ) {
-        let mut leader = Leader::with(Changes { catch_up_seconds: Some(100), ..every_minute(Overlap::Skip) });
+        let input = is_large.then(|| "1".repeat(40_000));
+        let mut leader = Leader::with(Changes { catch_up_seconds: Some(200), input, ..every_minute(Overlap::Skip) });
         for (step, millis) in steps {
             match step {
                 0 => leader.now = leader.now + Duration::from_millis(millis),
@@ -401,8 +438,9 @@ proptest! {
                 _ => leader.started.clone().into_iter().for_each(|due| leader.end_run(due)),
             }
         }
-        let end = leader.now.seconds - ORIGIN.0 + 2;
+        let end = (leader.now.seconds - ORIGIN.0) / 60 * 60 + 90;
         leader.be_down_until(end);
+        leader.run_until(end + 5);
         let schedule = leader.schedule().expect("a schedule");
         prop_assert!(leader.started.is_sorted_by(|a, b| a < b));
         prop_assert_eq!(schedule.started, leader.started.len() as u64);
