@@ -96,6 +96,10 @@ impl Build {
             if is_alternative {
                 continue;
             }
+            if word == "[--" {
+                // The arguments in `[-- <COMMAND>...]` are optional.
+                break;
+            }
             if word.starts_with('-') {
                 surface.insert(format!("{name}{REQUIRES}{word}"));
                 words.next();
