@@ -104,6 +104,8 @@ def test_every_due_time_starts_one_instance(rig: Rig):
     hubs = {node: rig.hub(node, program=program) for node in nodes}
     with ThreadPoolExecutor(4) as pool:
         first_due = dict(pool.map(lambda number: create(Api(nodes[0]), number), range(SCHEDULES)))
+    # With the default overlap policy, each due time first asks another partition about the previous run.
+    Api(nodes[0]).post("schedules?wait=30", id="serial", orchestration="report", inputText='"serial"', cron="* * * * * *")
     wait_for_runs(hubs[nodes[0]], first_due)
 
     for partition in range(2):
@@ -125,9 +127,12 @@ def test_every_due_time_starts_one_instance(rig: Rig):
 
     for run in runs:
         schedule, _, due = run.partition("-")
-        assert (seconds(due) - first_due[schedule]) % PERIOD == 0, f"{run} was never due"
+        assert schedule == "serial" or (seconds(due) - first_due[schedule]) % PERIOD == 0, f"{run} was never due"
     listed = json.loads(restored[0].prints("schedule list -o json"))["items"]
-    assert [(it["cron"]["skipped"], it["cron"]["missed"]) for it in listed] == [(0, 0)] * SCHEDULES
+    assert [(it["cron"]["skipped"], it["cron"]["missed"]) for it in listed if it["id"] != "serial"] == [(0, 0)] * SCHEDULES
+    latest = run_id("serial", int(time.time()))
+    eventually(lambda: any(run.startswith("serial") and run > latest for run in recorded(hub)), within=WITHIN_S, every=1,
+               what="a further run of the schedule that skips overlaps")
     print(f"{SCHEDULES} schedules started {len(runs)} runs")
 
     # The ledger does show a second start.
