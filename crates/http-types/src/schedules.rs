@@ -82,6 +82,8 @@ pub struct CronSchedule {
     pub catch_up_seconds: f64,
     /// The next five run times. Empty if the schedule is paused or has ended.
     pub upcoming: Vec<Time>,
+    /// The same times with the UTC offsets that the server has used, such as `2027-01-04T06:00:00+01:00`.
+    pub upcoming_local: Vec<String>,
     /// Total number of runs that were skipped because the previous run was still in progress.
     pub skipped: u64,
     /// Total number of runs that were missed because of an outage.
@@ -224,6 +226,8 @@ pub struct CronPreview {
     pub time_zone: String,
     /// The next run times, in order.
     pub upcoming: Vec<Time>,
+    /// The same times with the UTC offsets that the server has used, such as `2027-01-04T06:00:00+01:00`.
+    pub upcoming_local: Vec<String>,
 }
 
 /// An optional setting that an update can remove from a cron schedule.

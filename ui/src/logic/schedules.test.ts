@@ -1,7 +1,16 @@
 import { expect, test } from "vitest";
 import type { Schedule } from "../api/types";
 import { command } from "./cli";
-import { fieldsOf, inTimeZone, obstacleOf, optionsOf, requestOf, type ScheduleFields, statusOf } from "./schedules";
+import {
+  fieldsOf,
+  inTimeZone,
+  obstacleOf,
+  optionsOf,
+  requestOf,
+  type ScheduleFields,
+  statusOf,
+  withOffset,
+} from "./schedules";
 
 const yes = { allowed: true };
 const INTERVAL: Schedule = {
@@ -27,6 +36,7 @@ const CRON: Schedule = {
     overlap: "allow",
     catchUpSeconds: 600,
     upcoming: [],
+    upcomingLocal: [],
     skipped: 0,
     missed: 0,
     gaps: [],
@@ -80,3 +90,7 @@ test.each([
   ["2027-01-04T02:00:00Z", "UTC", "Mon 2027-01-04 02:00:00 UTC"],
   ["2027-01-04T02:00:00Z", "Unknown/Zone", "Mon 2027-01-04 02:00:00 UTC"],
 ])("%s in %s", (at, zone, expected) => expect(inTimeZone(at, zone)).toBe(expected));
+
+test("a time keeps the offset that the server has given it", () => {
+  expect(withOffset("2027-01-04T23:00:00-07:00")).toBe("Mon 2027-01-04 23:00:00-07:00");
+});

@@ -199,8 +199,13 @@ export function inTimeZone(at: string, timeZone: string): string {
   } catch {
     return inTimeZone(at, "UTC");
   }
+  return withOffset(at, format.format(Date.parse(at)));
+}
+
+/** Formats a time with the UTC offset at the end of `source`. By default, that is the time's own offset. */
+export function withOffset(at: string, source = at): string {
   const moment = Date.parse(at);
-  const [, sign, hours = "00", minutes = "00"] = /GMT([+-])(\d\d):(\d\d)/.exec(format.format(moment)) ?? [];
+  const [, sign, hours = "00", minutes = "00"] = /([+-])(\d\d):(\d\d)$/.exec(source) ?? [];
   const shift = (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   const weekday = new Date(moment + shift).toUTCString().slice(0, 3);
   return `${weekday} ${absolute(moment + shift, "utc")}${shift === 0 ? " UTC" : `${sign}${hours}:${minutes}`}`;

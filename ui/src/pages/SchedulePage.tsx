@@ -98,7 +98,7 @@ function Settings({ hub, schedule }: { hub: string; schedule: Schedule }) {
       {cron ? <CronSettings cron={cron} /> : <Fact name="Interval">{interval(intervalSeconds)}</Fact>}
       <Fact name="Next runs">
         <Next schedule={schedule} />
-        {cron ? <Upcoming times={cron.upcoming} timeZone={cron.timeZone} short /> : <LaterRuns schedule={schedule} />}
+        {cron ? <Upcoming times={cron.upcomingLocal} short /> : <LaterRuns schedule={schedule} />}
       </Fact>
       {cron && <Gaps name="Skipped" kind="runsSkipped" total={cron.skipped} cron={cron} />}
       {cron && <Gaps name="Missed" kind="runsMissed" total={cron.missed} cron={cron} />}

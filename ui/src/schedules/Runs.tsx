@@ -1,7 +1,7 @@
 /** The status of a schedule, its last runs and its next ones. */
 import { Link } from "@tanstack/react-router";
 import type { Schedule } from "../api/types";
-import { inTimeZone, isCritical, statusOf } from "../logic/schedules";
+import { isCritical, statusOf, withOffset } from "../logic/schedules";
 import { Hint } from "../parts/Button";
 import { Sign, toneOf } from "../parts/Status";
 import { Time } from "../parts/Time";
@@ -34,9 +34,9 @@ export function ScheduleState({ schedule }: { schedule: Schedule }) {
 }
 
 /** Run times in the time zone of a cron schedule. With `short`, only the tooltip has the UTC offset. */
-export function Upcoming({ times, timeZone, short = false }: { times: string[]; timeZone: string; short?: boolean }) {
+export function Upcoming({ times, short = false }: { times: string[]; short?: boolean }) {
   return times.map((at) => {
-    const text = inTimeZone(at, timeZone);
+    const text = withOffset(at);
     return (
       <div key={at} className="soft">
         <time dateTime={at} title={text}>

@@ -163,7 +163,7 @@ function CronTimes({ hub, form, bind }: { hub: string; form: ScheduleFields; bin
       {cron !== "" && data && !error && (
         <div className="note" role="status">
           <strong>{data.description}</strong>
-          <Upcoming times={data.upcoming} timeZone={data.timeZone} />
+          <Upcoming times={data.upcomingLocal} />
         </div>
       )}
     </>

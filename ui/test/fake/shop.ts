@@ -164,6 +164,7 @@ function seedSchedules(now: number): Schedule[] {
         overlap: "skip",
         catchUpSeconds: 86_400,
         upcoming: [1, 2, 3, 4, 5].map((days) => iso(now + days * 864e5)),
+        upcomingLocal: [1, 2, 3, 4, 5].map((days) => `${iso(now + days * 864e5 + 36e5).slice(0, 19)}+01:00`),
         skipped: 2,
         missed: 0,
         gaps: [

@@ -138,12 +138,12 @@ pub(super) async fn preview(
         .count
         .unwrap_or(schedule::UPCOMING)
         .clamp(1, PREVIEW_MAX);
-    let upcoming = settings.due_after(&expression, now).take(count);
-    let upcoming = upcoming.map(schedule::time).collect();
+    let upcoming = Vec::from_iter(settings.due_after(&expression, now).take(count));
     answer(CronPreview {
         description: expression.describe(),
         time_zone: settings.time_zone,
-        upcoming,
+        upcoming_local: upcoming.iter().map(|it| expression.local(*it)).collect(),
+        upcoming: upcoming.into_iter().map(schedule::time).collect(),
     })
 }
 

@@ -121,11 +121,11 @@ fn timed_out(
     let mut message = format!("the clock has advanced by {moved} of {by} within {limit}");
     let obstacle = dashboard.router().partitions().clock_obstacle(hub.id);
     if let Some(obstacle) = &obstacle {
-        message += &format!(", and is blocked because {}", describe(obstacle).plain());
+        message += &format!("; at the moment, {}", describe(obstacle).plain());
     }
     let hint = match obstacle.as_ref().and_then(owner) {
         Some(id) => phrase!(
-            "see {command}; to skip past unfinished work, pass --no-wait, or to wait longer, --timeout",
+            "if the clock is still moving, pass a longer --timeout; otherwise see {command}, or skip past unfinished work with --no-wait",
             command = match obstacle {
                 Some(Obstacle::Operations(_)) => phrase!(
                     "`longhaul entity why {id} --hub {hub}`",

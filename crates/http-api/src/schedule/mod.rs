@@ -92,7 +92,8 @@ fn of_interval(interval: &Interval, common: Schedule) -> Schedule {
 
 fn of_cron(cron: &longhaul_cron::Schedule, common: Schedule) -> Schedule {
     let settings = &cron.settings;
-    let description = settings.expression().map(|it| it.describe());
+    let (expression, upcoming) = (settings.expression().ok(), cron.upcoming(UPCOMING));
+    let local = |at: &Second| Some(expression.as_ref()?.local(*at));
     Schedule {
         orchestration: settings.orchestration.clone(),
         orchestration_input: settings.input.as_deref().map(input),
@@ -100,14 +101,18 @@ fn of_cron(cron: &longhaul_cron::Schedule, common: Schedule) -> Schedule {
         tags: settings.tags.clone(),
         cron: Some(CronSchedule {
             expression: settings.cron.clone(),
-            description: description.unwrap_or_default(),
+            description: expression
+                .as_ref()
+                .map(|it| it.describe())
+                .unwrap_or_default(),
             time_zone: settings.time_zone.clone(),
             overlap: match settings.overlap {
                 Overlap::Skip => ScheduleOverlap::Skip,
                 Overlap::Allow => ScheduleOverlap::Allow,
             },
             catch_up_seconds: settings.catch_up_seconds.into(),
-            upcoming: cron.upcoming(UPCOMING).into_iter().map(time).collect(),
+            upcoming: upcoming.iter().copied().map(time).collect(),
+            upcoming_local: upcoming.iter().filter_map(local).collect(),
             skipped: cron.skipped,
             missed: cron.missed,
             gaps: cron.gaps.iter().map(gap).collect(),

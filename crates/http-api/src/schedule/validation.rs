@@ -52,6 +52,10 @@ pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &s
     if id.contains('@') {
         return refuse("id", "a schedule ID cannot contain @");
     }
+    // HTTP clients would take these for parts of a path.
+    if kind == Kind::Cron && matches!(id.as_str(), "." | "..") {
+        return refuse("id", "a schedule ID cannot be . or ..");
+    }
     if let Err(error) = InstanceId::parse(&manual_run_id(id, now)) {
         let message = format!(
             "the IDs of its runs would be invalid: {error}; a schedule ID can have up to {SCHEDULE_ID_CHARS_MAX} characters"
@@ -268,6 +272,7 @@ mod tests {
             ),
             (&cron, json!({ "id": "x".repeat(67) }), "IDs of its runs"),
             (&interval, json!({ "id": "a@b" }), "cannot contain @"),
+            (&cron, json!({ "id": ".." }), "cannot be . or .."),
             (&interval, json!({ "id": null }), "needs id"),
             (
                 &interval,

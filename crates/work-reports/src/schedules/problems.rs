@@ -20,6 +20,9 @@ const MISSED_WINDOW: Duration = Duration::from_secs(3_600);
 /// Assumed maximum difference between the clocks of a worker and the server.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
+/// Maximum time between two steps of a catch-up, including the difference between the clocks of nodes.
+const CATCH_UP_PAUSE_MAX: Duration = Duration::from_secs(5);
+
 /// Maximum length of a quoted error.
 const ERROR_CHARS_MAX: usize = 300;
 
@@ -121,11 +124,16 @@ impl Check<'_> {
 
     fn late(&self, mailbox: Option<Mailbox<'_>>) -> Option<ScheduleProblem> {
         let delay = self.delay()?;
+        // A cron schedule that is catching up wakes itself a moment later.
+        let soon = match self.schedule.state {
+            State::Cron(_) => self.now + CATCH_UP_PAUSE_MAX,
+            _ => self.now,
+        };
         match mailbox {
             // The state that was read is out of date.
             Some(it) if it.changed_at != self.schedule.changed_at => None,
             // A signal for a later time is left over from earlier settings.
-            Some(it) if it.pending == 0 && it.next_due.is_none_or(|due| due > self.now) => {
+            Some(it) if it.pending == 0 && it.next_due.is_none_or(|due| due > soon) => {
                 Some(self.stopped(delay, it))
             }
             _ => Some(self.overdue(delay)),
@@ -162,7 +170,9 @@ impl Check<'_> {
             delay = format::duration(delay),
         );
         let first = match &self.schedule.state {
-            State::Cron(_) => "check that all partitions are available and that the cluster is not sealed",
+            State::Cron(_) => {
+                "check that all partitions are available and that the cluster is not sealed"
+            }
             _ => "start a worker with scheduled tasks enabled",
         };
         let advice = phrase!(
@@ -254,7 +264,14 @@ impl Check<'_> {
     fn outage(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
         let is_recent = self.now.since(cron.missed_at?.into()) < MISSED_WINDOW;
         let gap = cron.gaps.iter().find(|it| it.reason == GapReason::Outage)?;
-        let more = "; to catch up on more runs after an outage, allow overlapping runs and lengthen the catch-up window";
+        let more = match cron.settings.overlap {
+            longhaul_cron::Overlap::Skip => {
+                "; to catch up on more than one run after an outage, allow overlapping runs"
+            }
+            longhaul_cron::Overlap::Allow => {
+                "; a longer catch-up window starts up to 100 runs after an outage"
+            }
+        };
         is_recent.then(|| self.missed(gap.count, "during an outage", more))
     }
 

@@ -14,6 +14,9 @@ use crate::text::{coarse, one_line, or_dash};
 /// How late a run must be to count as overdue. A worker can take a few seconds to start it.
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 
+/// Where the UTC offset begins in a local time.
+const OFFSET_POSITION: usize = "2027-01-04T06:00:00".len();
+
 /// Maximum number of schedules whose problems are explained below a list.
 const EXPLAINED_MAX: usize = 3;
 
@@ -150,6 +153,15 @@ fn next_runs(schedule: &Schedule, clock: &Clock) -> Vec<Fact> {
         return Vec::from_iter(schedule.next_run_at.map(|at| ("next run", described(at))));
     };
     let facts = cron.upcoming.iter().enumerate().map(|(nth, &at)| {
+        // This machine's time zone rules may be older than the server's.
+        let offset = cron
+            .upcoming_local
+            .get(nth)
+            .and_then(|it| it.get(OFFSET_POSITION..)?.parse().ok());
+        let clock = Clock {
+            now: clock.now,
+            zone: offset.unwrap_or_else(|| clock.zone.clone()),
+        };
         let time = format!("{} {}", clock.zone.date(at).strftime("%a"), clock.time(at));
         match nth {
             0 => (

@@ -26,6 +26,7 @@ fn cron(id: &str) -> Value {
     schedule["cron"] = json!({
         "expression": "0 6 * * MON-FRI", "timeZone": "Europe/Berlin", "overlap": "skip", "catchUpSeconds": 86400.0,
         "description": "At 06:00, Monday through Friday", "upcoming": upcoming, "skipped": 0, "missed": 0, "gaps": [],
+        "upcomingLocal": ["2027-03-26T06:00:00+01:00", "2027-03-29T06:00:00+02:00"],
     });
     schedule
 }

@@ -118,6 +118,21 @@ fn healthy_paused_and_ended_schedules_need_no_other_facts() {
 }
 
 #[test]
+fn a_cron_schedule_that_is_catching_up_has_not_stopped() {
+    let (schedule, none) = (cron(&json!({ "nextRunAt": NOW - 90 })), Failures::default());
+    let mailbox = Mailbox {
+        changed_at: schedule.changed_at,
+        pending: 0,
+        next_due: Some(at(1)),
+        failures: &none,
+    };
+    assert_eq!(
+        found(&schedule, Some(mailbox), None),
+        ["schedule a is overdue by 90 s"]
+    );
+}
+
+#[test]
 fn a_late_schedule_has_stopped_only_if_no_signal_is_on_its_way() {
     let schedule = interval("a", -190, Some(-90), |_| {});
     let none = Failures::default();

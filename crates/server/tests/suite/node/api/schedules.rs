@@ -52,6 +52,8 @@ async fn a_cron_schedule_is_created_changed_run_and_deleted() {
     let preview = get(&node, &format!("{HUB}/cron-preview?{query}")).await;
     assert_eq!(preview["upcoming"], created["cron"]["upcoming"]);
     assert_eq!(preview["upcoming"][4], "2104-01-01T05:00:00.000Z");
+    assert_eq!(preview["upcomingLocal"][4], "2104-01-01T06:00:00+01:00");
+    assert_eq!(preview["upcomingLocal"], created["cron"]["upcomingLocal"]);
 
     for (path, body, status, says) in [
         ("", settings, 409, "already exists"),
