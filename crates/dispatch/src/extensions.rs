@@ -1,5 +1,7 @@
 //! Optional features of the SDKs that a worker announces, and the work that depends on them.
 
+use longhaul_engine::batch::BatchContext;
+
 use crate::{Class, WorkKind};
 
 /// The name of the entity in which the SDKs keep a schedule.
@@ -11,6 +13,20 @@ const SCHEDULE_ORCHESTRATIONS: [&str; 3] = [
     "ExecuteScheduledTaskOrchestrator",
     "execute_schedule_operation_orchestrator",
 ];
+
+/// The names of the signal with which a schedule wakes itself for its next run.
+const WAKE_UP_SIGNALS: [&str; 2] = ["run_schedule", "RunSchedule"];
+
+/// Returns whether a batch has the signal for the next run of an SDK's schedule, without which that schedule stops for good.
+#[must_use]
+pub fn wakes_schedule(batch: &BatchContext) -> bool {
+    let is_wake_up = |name: &String| {
+        WAKE_UP_SIGNALS
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name))
+    };
+    batch.key.id.entity_name() == Some(SCHEDULE_ENTITY) && batch.names.iter().any(is_wake_up)
+}
 
 /// A set of optional SDK features.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -62,7 +62,7 @@ pub use dispatcher::{
 pub use early::EarlyTurns;
 pub use effects::{Delayed, Effects, Offer};
 pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
-pub use extensions::{Extensions, SCHEDULE_ENTITY};
+pub use extensions::{Extensions, SCHEDULE_ENTITY, wakes_schedule};
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, instant};
 pub use holds::Holds;

@@ -1,7 +1,7 @@
 //! Completions of batches of entity operations.
 
 use bytes::Bytes;
-use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
+use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind, wakes_schedule};
 use longhaul_engine::batch::{
     BatchAnswer, BatchContext, Verdict, decide, give_up, unexplained_failure,
 };
@@ -33,7 +33,7 @@ impl Partition {
 
     /// Commits a worker's completion of a batch. Has no effect if it comes too late. If the worker has executed no
     /// operation, the batch is offered again. If too many completions in a row report that a worker could not run it,
-    /// its operations fail.
+    /// its operations fail. A worker without schedules never uses up the signal for a schedule's next run.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
@@ -43,8 +43,12 @@ impl Partition {
         answer: BatchAnswer,
     ) -> Result<(), ProposeError> {
         let mismatch = CodeMismatch::of_batch(&lease.context, &answer);
+        let would_stop_schedule = mismatch.is_some() && wakes_schedule(&lease.context);
         if self.hold_on_mismatch((lease.context.key.hub, lease.id), mismatch)? {
             return Ok(());
+        }
+        if would_stop_schedule {
+            return self.give_back(lease, AbandonDelay::Backoff);
         }
         let at = self.shared.now().real();
         let randomness = self.shared.randomness.clone();

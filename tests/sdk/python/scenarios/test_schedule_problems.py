@@ -26,6 +26,11 @@ def report(ctx: task.OrchestrationContext, given):
     return given
 
 
+def schedule(_ctx, _input):
+    """Stands in for an SDK's schedule whose operations fail."""
+    raise RuntimeError("the schedule is broken")
+
+
 class App:
     """A task hub whose worker can be replaced."""
 
@@ -33,9 +38,9 @@ class App:
         self.server, self.hub, self.api = server, Hub(server.address), Api(server)
         self.worker: Any = None
 
-    def deploy(self, *, schedules: bool = True) -> None:
+    def deploy(self, *, schedules: bool = True, entities: tuple[Any, ...] = ()) -> None:
         self.scale_to_zero()
-        self.worker = self.hub.new_worker(orchestrators=[report], filters=None)
+        self.worker = self.hub.new_worker(orchestrators=[report], entities=entities, filters=None)
         if schedules:
             self.worker.configure_scheduled_tasks()
         self.worker.start()
@@ -93,7 +98,7 @@ def test_overdue_and_stopped_schedules_are_reported_and_repaired(app: App):
     assert "start a worker" in app.awaited(ids[0], "overdue")["advice"]
     eventually(lambda: "5 other schedules" in app.finding("schedule-overdue"), every=0.5, what="all schedules overdue")
 
-    app.deploy(schedules=False)
+    app.deploy(schedules=False, entities=(schedule,))
     problems = [app.awaited(schedule_id, "stopped") for schedule_id in ids]
     eventually(lambda: "5 other schedules" in app.finding("schedule-stopped"), every=0.5, what="all schedules stopped")
     for schedule_id in ids:
@@ -107,6 +112,21 @@ def test_overdue_and_stopped_schedules_are_reported_and_repaired(app: App):
         app.follow(problem)
     eventually(lambda: set(app.runs(ids[0])) - before, every=0.1, what="a run after the repair")
     eventually(lambda: not app.finding("schedule-stopped"), every=0.5, what="no stopped schedule")
+
+
+def test_a_schedule_outlasts_a_worker_without_scheduled_tasks(app: App):
+    app.deploy()
+    app.create("sales")
+    app.scale_to_zero()
+    app.awaited("sales", "overdue")
+    returned = app.server.metric("work_items_returned_total")
+    app.deploy(schedules=False)
+    eventually(lambda: app.server.metric("work_items_returned_total") > returned, every=0.1, what="a returned signal")
+    assert app.problem("sales", "overdue")
+
+    before = set(app.runs("sales"))
+    app.deploy()
+    eventually(lambda: len(set(app.runs("sales")) - before) >= 2, within=90, every=0.1, what="runs without a repair")
 
 
 def test_changes_wait_for_a_worker_and_are_judged_in_order(app: App):
