@@ -36,6 +36,7 @@ use crate::listen::Reserved;
 use crate::ports::{Bound, HttpServers, PlainGrpc, Ports, Served, exposure};
 use crate::sdk_service::{self, SdkService, ShutdownSignals};
 use crate::tls::ClientTls;
+use crate::wrong_port::dashboard_elsewhere;
 
 /// How long clients may take to go away after GOAWAY.
 pub const GOAWAY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -227,7 +228,9 @@ impl Gateway {
         routes: Router,
     ) -> BoxFuture<'a, anyhow::Result<GrpcPort>> {
         Box::pin(async move {
+            let dashboard_port = self.ports.dashboard.as_ref().map(|it| it.port);
             let routes = http::probes(self.readiness.clone())
+                .merge(dashboard_elsewhere(dashboard_port))
                 .merge(routes)
                 .merge(self.api.routes(exposure(&self.ports.grpc)))
                 .merge(self.sign_in.clone());

@@ -1,13 +1,15 @@
 //! Detects clients that connect to the wrong port, or with TLS although it is off. The log says what to change; gRPC
-//! clients get the same text as the message of their status.
+//! clients get the same text as the message of their status, and browsers get a short page.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header;
 use axum::middleware::Next;
 use axum::response::Response;
+use axum::routing::any;
 use parking_lot::Mutex;
 
 /// How often the same mistake is logged, because such clients retry every few seconds.
@@ -70,12 +72,21 @@ pub(crate) async fn redirect_grpc(
     tonic::Status::unimplemented(sentence).into_http()
 }
 
+/// Returns the root page of the gRPC port, which tells a browser where the dashboard is. Its status is 200, because load
+/// balancers probe this path by default.
+pub(crate) fn dashboard_elsewhere(dashboard_port: Option<u16>) -> Router {
+    let dashboard = match dashboard_port {
+        Some(port) => format!("The dashboard is on port {port} of this node."),
+        None => "The dashboard is turned off on this node.".to_owned(),
+    };
+    let page = format!("This is Longhaul's port for SDKs and the CLI. {dashboard}\n");
+    Router::new().route("/", any(move || std::future::ready(page.clone())))
+}
+
 #[cfg(test)]
 mod tests {
-    use axum::Router;
     use axum::body::Body;
     use axum::middleware::from_fn_with_state;
-    use axum::routing::any;
     use tower::ServiceExt;
 
     use super::*;
