@@ -95,13 +95,13 @@ function scheduleColumns(hub: string, ask: (asked: Asked) => void): Column<Sched
     {
       id: "starts",
       title: "Orchestration",
-      wide: true,
       value: (schedule) => schedule.orchestration,
       cell: (schedule) => schedule.orchestration,
     },
     {
       id: "when",
       title: "When",
+      wide: true,
       value: ({ cron, intervalSeconds }) => cron?.expression ?? String(intervalSeconds).padStart(12, "0"),
       cell: ({ cron, external, intervalSeconds }) =>
         cron ? (
