@@ -27,7 +27,7 @@ fn main() -> ExitCode {
     let cli = longhaul_server::args::command()
         .try_get_matches()
         .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches))
-        .unwrap_or_else(|error| shortened(error).exit());
+        .unwrap_or_else(|error| shortened(without_unlikely_tips(error)).exit());
     let is_node = matches!(cli.command, Command::Dev(_) | Command::Server(_));
     let executed = execute(cli.command);
     longhaul_telemetry::log_queue::flush();
@@ -42,6 +42,23 @@ fn main() -> ExitCode {
         invocation::print_path_hint();
     }
     code
+}
+
+/// Keeps only the suggested commands that start with the same letter as the unknown one. Otherwise, clap can suggest the
+/// opposite of what the user wants, such as `pause` for `unpause`.
+fn without_unlikely_tips(mut error: clap::Error) -> clap::Error {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return error;
+    };
+    let initial = word.chars().next().map(|it| it.to_ascii_lowercase());
+    let kind = ContextKind::SuggestedSubcommand;
+    if let Some(ContextValue::Strings(mut tips)) = error.remove(kind) {
+        tips.retain(|tip| tip.chars().next() == initial);
+        if !tips.is_empty() {
+            error.insert(kind, ContextValue::Strings(tips));
+        }
+    }
+    error
 }
 
 /// Returns the error with only the beginning of the word that was refused.

@@ -1,5 +1,7 @@
 //! Tests of the output and exit codes of the commands.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -36,6 +38,36 @@ fn dev_prints_how_to_connect_and_stops_cleanly() {
         let (status, log) = dev.stop(signal);
         assert_eq!(status.code(), Some(0), "{log}");
         assert!(log.contains("stopped"), "{log}");
+    }
+}
+
+#[test]
+fn the_grpc_port_tells_a_browser_where_the_dashboard_is() {
+    let dev = Dev::start(&["--ephemeral"]);
+    let mut stream = TcpStream::connect(("127.0.0.1", dev.port())).expect("listening");
+    stream.write_all(b"GET / HTTP/1.0\r\n\r\n").expect("sent");
+    let mut page = String::new();
+    stream.read_to_string(&mut page).expect("text");
+    let (_, port) = dev.told("Dashboard").rsplit_once(':').expect("a port");
+    for part in [" 200 OK", "text/plain", &format!("is on port {port} ")] {
+        assert!(page.contains(part), "{part:?} in {page:?}");
+    }
+}
+
+#[test]
+fn a_mistyped_command_gets_a_tip_but_never_its_opposite() {
+    for (command, tip) in [
+        (["schedule", "puase"], Some("'pause'")),
+        (["schedule", "unpause"], None),
+        (["schedule", "update"], None),
+        (["node", "undrain"], None),
+    ] {
+        let output = longhaul(&command).output().expect("runs");
+        let error = String::from_utf8(output.stderr).expect("text");
+        assert_eq!(output.status.code(), Some(2), "{error}");
+        let shown = error.lines().find(|line| line.contains("tip:"));
+        let suggested = shown.and_then(|line| line.rsplit(' ').next());
+        assert_eq!(suggested, tip, "{error}");
     }
 }
 
