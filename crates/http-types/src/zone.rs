@@ -6,7 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use jiff::civil::Date;
-use jiff::fmt::temporal::DateTimeParser;
+use jiff::fmt::temporal::{DateTimeParser, Pieces};
 use jiff::tz::TimeZone;
 use serde_with::{DeserializeFromStr, SerializeDisplay};
 
@@ -34,6 +34,13 @@ impl Zone {
     #[must_use]
     pub fn of_system() -> Self {
         Self(TimeZone::system())
+    }
+
+    /// Returns the fixed UTC offset of a local time such as `2027-01-04T06:00:00+01:00`.
+    #[must_use]
+    pub fn of_local_time(text: &str) -> Option<Self> {
+        let offset = Pieces::parse(text).ok()?.to_numeric_offset()?;
+        Some(Self(offset.to_time_zone()))
     }
 
     /// Returns the beginning and the end of a day.
@@ -88,6 +95,19 @@ impl fmt::Display for Zone {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_local_time_has_the_zone_of_its_offset() {
+        for (text, offset) in [
+            ("2027-01-04T06:00:00+01:00", Some("+01:00")),
+            ("2027-01-04T06:00:00.5-09:30", Some("-09:30")),
+            ("2027-01-04T06:00:00", None),
+            ("+01:00", None),
+        ] {
+            let zone = Zone::of_local_time(text).map(|it| it.to_string());
+            assert_eq!(zone.as_deref(), offset, "{text}");
+        }
+    }
 
     fn at(text: &str) -> Time {
         text.parse().expect("a time")

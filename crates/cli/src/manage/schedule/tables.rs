@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_http_types::{
     CronSchedule, Phrase, Schedule, ScheduleGap, ScheduleOperation, ScheduleOverlap,
-    ScheduleProblemKind, ScheduleStatus, Status, Time, phrase,
+    ScheduleProblemKind, ScheduleStatus, Status, Time, Zone, phrase,
 };
 
 use crate::clock::Clock;
@@ -13,9 +13,6 @@ use crate::text::{coarse, one_line, or_dash};
 
 /// How late a run must be to count as overdue. A worker can take a few seconds to start it.
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);
-
-/// Where the UTC offset begins in a local time.
-const OFFSET_POSITION: usize = "2027-01-04T06:00:00".len();
 
 /// Maximum number of schedules whose problems are explained below a list.
 const EXPLAINED_MAX: usize = 3;
@@ -157,7 +154,7 @@ fn next_runs(schedule: &Schedule, clock: &Clock) -> Vec<Fact> {
         let offset = cron
             .upcoming_local
             .get(nth)
-            .and_then(|it| it.get(OFFSET_POSITION..)?.parse().ok());
+            .and_then(|it| Zone::of_local_time(it));
         let clock = Clock {
             now: clock.now,
             zone: offset.unwrap_or_else(|| clock.zone.clone()),

@@ -1,13 +1,11 @@
 //! Tests of the output and exit codes of the commands.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
-use crate::binary::dev::{Dev, longhaul, path_text};
+use crate::binary::dev::{Dev, http_get, longhaul, path_text};
 
 /// Checks that the command fails, with an error that contains all of `parts`.
 #[track_caller]
@@ -44,10 +42,7 @@ fn dev_prints_how_to_connect_and_stops_cleanly() {
 #[test]
 fn the_grpc_port_tells_a_browser_where_the_dashboard_is() {
     let dev = Dev::start(&["--ephemeral"]);
-    let mut stream = TcpStream::connect(("127.0.0.1", dev.port())).expect("listening");
-    stream.write_all(b"GET / HTTP/1.0\r\n\r\n").expect("sent");
-    let mut page = String::new();
-    stream.read_to_string(&mut page).expect("text");
+    let page = http_get(("127.0.0.1", dev.port()), "/");
     let (_, port) = dev.told("Dashboard").rsplit_once(':').expect("a port");
     for part in [" 200 OK", "text/plain", &format!("is on port {port} ")] {
         assert!(page.contains(part), "{part:?} in {page:?}");

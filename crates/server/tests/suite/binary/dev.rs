@@ -1,7 +1,7 @@
 //! Runs `longhaul dev` in a separate process.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
@@ -121,12 +121,7 @@ impl Dev {
     /// Returns the sum of all samples on the metrics page whose line begins with `name`.
     pub(crate) fn metric(&self, name: &str) -> f64 {
         let address = self.told("Dashboard").trim_start_matches("http://");
-        let mut stream = TcpStream::connect(address).expect("listening");
-        stream
-            .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
-            .expect("sent");
-        let mut page = String::new();
-        stream.read_to_string(&mut page).expect("text");
+        let page = http_get(address, "/metrics");
         let samples = page.lines().filter(|line| line.starts_with(name));
         samples
             .map(|line| {
@@ -142,6 +137,16 @@ impl Dev {
         let log = self.log();
         (self.child.wait().expect("it ends"), log)
     }
+}
+
+/// Returns the whole response to a `GET`, including the status line and the headers.
+pub(crate) fn http_get(address: impl ToSocketAddrs, path: &str) -> String {
+    let mut stream = TcpStream::connect(address).expect("listening");
+    let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("sent");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("text");
+    response
 }
 
 pub(crate) fn path_text(path: &Path) -> &str {
