@@ -10,7 +10,7 @@ use crate::exit_code::{Failure, Outcome};
 use crate::output::Output;
 use crate::session::Session;
 use crate::target::WatchedHub;
-use crate::text::{cut, or_dash};
+use crate::text::{cut, one_line, or_dash};
 
 const CELL_MAX: usize = 80;
 
@@ -168,6 +168,12 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
     };
     if found.items.iter().any(is_held_back) {
         text.push("max: the worker receives fewer items than it requests because all of its threads are busy.\n".to_owned());
+    }
+    for worker in found.items.iter().filter(|it| it.draining == Some(true)) {
+        text.push(format!(
+            "{} gets no new work, because it is shutting down or its credential has expired.\n",
+            one_line(&worker.id)
+        ));
     }
     for node in &found.unreachable_nodes {
         text.push(format!(

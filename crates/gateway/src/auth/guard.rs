@@ -200,6 +200,9 @@ where
                 self.answer(request, rule, caller).await
             }
             Err(error) => {
+                if let Some(caller) = self.finishing_worker(&request, presented) {
+                    return self.answer(request, rule, caller).await;
+                }
                 if let SignInError::Invalid(reason) = &error {
                     self.audited(&request, rule, None)
                         .end(Outcome::Refused(reason.clone()));
@@ -210,6 +213,22 @@ where
                 Ok(status_of(&error).into_http())
             }
         }
+    }
+
+    /// Returns the caller if it returns work with the expired credential of its open stream. SDKs drop a rejected
+    /// result, and the item would stay leased until the stream ends.
+    fn finishing_worker(
+        &self,
+        request: &Request<Incoming>,
+        presented: Presented<'_>,
+    ) -> Option<Arc<Caller>> {
+        let gate = &self.guard.gate;
+        let caller = is_answer(request.uri().path()).then(|| gate.expired_caller(presented))??;
+        let worker = self.worker(request, &caller)?;
+        let has_stream = gate
+            .stream_owners()
+            .contains(worker, self.hub(request), &caller);
+        has_stream.then_some(caller)
     }
 
     /// Serves a call of a known caller, if it has the right.

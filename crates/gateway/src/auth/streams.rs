@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A work stream must not end when its token expires, because its leases end with it: every activity that is longer than the
-//! life of a token would run again. A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
+//! life of a token would run again. For the same reason, its worker may still return these items with the expired credential.
+//! A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
-use longhaul_auth::{Caller, Needs, Principal};
+use longhaul_auth::{Caller, Credential, Needs, Principal};
 use longhaul_dispatch::WorkerStreams;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -72,7 +73,9 @@ impl LongCallCredential {
     pub(crate) async fn of_stream(mut self, streams: WorkerStreams) -> Status {
         let gate = self.gate.clone();
         let mut renewals = gate.renewals().watch(self.worker.clone());
+        let registration = gate.stream_owners().register(self.call);
         loop {
+            registration.set(self.worker.clone(), &self.hub, &self.caller);
             let has_expired = self.caller.has_expired(gate.now());
             streams.set_expired(self.call, has_expired);
             if has_expired && streams.leased_to(self.call) == 0 {
@@ -189,5 +192,57 @@ impl Renewals {
                 is_later
             });
         }
+    }
+}
+
+/// The owner of each open work stream, by the number of its call.
+#[derive(Default)]
+pub(super) struct StreamOwners(Mutex<HashMap<u64, Owner>>);
+
+#[derive(PartialEq, Eq)]
+struct Owner {
+    worker: Option<Worker>,
+    hub: String,
+    credential: Credential,
+}
+
+/// Removes a stream from [`StreamOwners`] when it is dropped.
+struct Registration<'a> {
+    owners: &'a StreamOwners,
+    call: u64,
+}
+
+impl Owner {
+    fn new(worker: Option<Worker>, hub: &str, caller: &Caller) -> Self {
+        Self {
+            worker,
+            hub: hub.to_owned(),
+            credential: caller.credential.clone(),
+        }
+    }
+}
+
+impl StreamOwners {
+    fn register(&self, call: u64) -> Registration<'_> {
+        Registration { owners: self, call }
+    }
+
+    /// Returns whether a worker has a stream in a task hub that uses exactly the caller's credential.
+    pub(super) fn contains(&self, worker: Worker, hub: &str, caller: &Caller) -> bool {
+        let owner = Owner::new(Some(worker), hub, caller);
+        self.0.lock().values().any(|it| *it == owner)
+    }
+}
+
+impl Registration<'_> {
+    fn set(&self, worker: Option<Worker>, hub: &str, caller: &Caller) {
+        let owner = Owner::new(worker, hub, caller);
+        self.owners.0.lock().insert(self.call, owner);
+    }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        self.owners.0.lock().remove(&self.call);
     }
 }

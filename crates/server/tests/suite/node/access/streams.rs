@@ -2,7 +2,7 @@
 
 use http::{Method, StatusCode};
 use longhaul_client::Code;
-use longhaul_proto::sidecar::GetWorkItemsRequest;
+use longhaul_proto::sidecar::{GetWorkItemsRequest, OrchestratorResponse};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -48,6 +48,46 @@ async fn an_expired_stream_gets_no_work_and_ends_when_it_has_none() {
     start_instance(&client, "three").await.expect("allowed");
     let turn = next_turn(&mut second).await.expect("a turn");
     assert_eq!(turn.0, "three", "nothing is delivered twice");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_expired_key_can_only_return_work_and_only_while_its_stream_is_open() {
+    let node = Guarded::start(|_| {}).await;
+    let brief = node.key("brief", "contributor", &["*"], Some(5)).await;
+    let (worker, in_other_hub) = (
+        node.client(&brief, "a").await,
+        node.client(&brief, "b").await,
+    );
+    let mut stream = worker
+        .work_items(GetWorkItemsRequest::default())
+        .await
+        .expect("allowed");
+    start_instance(&worker, "one").await.expect("allowed");
+    let held = next_turn(&mut stream).await.expect("a turn");
+    until(async || worker.hello().await.err()).await;
+    let answer = || OrchestratorResponse {
+        instance_id: held.0.clone(),
+        completion_token: held.1.clone(),
+        ..OrchestratorResponse::default()
+    };
+    let mut refusals = vec![
+        start_instance(&worker, "two").await.expect_err("expired"),
+        in_other_hub
+            .complete_orchestration(answer())
+            .await
+            .expect_err("no stream"),
+    ];
+    complete_turn(&worker, held.clone()).await;
+    assert_eq!(next_turn(&mut stream).await, None, "it has no item left");
+    refusals.push(
+        worker
+            .complete_orchestration(answer())
+            .await
+            .expect_err("no stream"),
+    );
+    for refused in refusals {
+        assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
