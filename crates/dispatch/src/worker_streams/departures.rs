@@ -7,10 +7,13 @@ use longhaul_types::HubId;
 use tokio::time::Instant;
 
 use crate::eligibility::Work;
-use crate::{Class, Profile, WorkKind};
+use crate::{Capabilities, Class, Filters, Profile, WorkKind};
 
 /// Number of different workers that are remembered.
 const REMEMBERED_MAX: usize = 256;
+
+/// How long work with references waits for the last worker with a payload store to return. The SDKs retry at least every 30 seconds.
+const PAYLOAD_STORE_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Departures {
@@ -38,6 +41,18 @@ impl Departures {
         {
             self.known_since = at;
         }
+    }
+
+    /// Returns whether a worker with a payload store that `fits` has left so recently that it may only be reconnecting. Other workers
+    /// would pass its references to the application as if they were payloads.
+    pub(super) fn awaits_payload_store(
+        &self,
+        hub: HubId,
+        fits: impl Fn(&Option<Filters>, Capabilities) -> bool,
+    ) -> bool {
+        let left = self.left.iter().rev();
+        let mut recent = left.take_while(|(_, at)| at.elapsed() < PAYLOAD_STORE_GRACE);
+        recent.any(|(it, _)| it.hub == hub && fits(&it.filters, it.capabilities))
     }
 
     /// Returns the time that has at least passed since a worker left that accepted the class.

@@ -412,7 +412,7 @@ impl WorkerStreams {
         self.has_worker(hub, kind, class, Extensions::NONE)
     }
 
-    /// Returns whether there is such a stream with certain extensions.
+    /// Returns whether there is such a stream with certain extensions. One with a payload store still counts for a while after it has ended.
     pub fn has_worker(
         &self,
         hub: HubId,
@@ -428,13 +428,14 @@ impl WorkerStreams {
             worker.extensions.include(needed)
                 && work.check_profile(filters.as_ref(), worker).is_ok()
         };
-        let by_hub = self.0.by_hub.read();
-        by_hub.get(&hub).is_some_and(|of_hub| {
+        let is_connected = self.0.by_hub.read().get(&hub).is_some_and(|of_hub| {
             let mut streams = of_hub.streams.iter().filter(|it| !it.is_draining());
             let mut profiles = of_hub.subscriptions.iter().map(|it| &it.profile);
             streams.any(|it| fits(&it.spec.filters, it.spec.capabilities))
                 || profiles.any(|it| fits(&it.filters, it.capabilities))
-        })
+        });
+        is_connected
+            || (needed.large_payloads && self.0.departures.lock().awaits_payload_store(hub, fits))
     }
 
     /// Returns for how long there has been no such stream; `None` if there is one.
