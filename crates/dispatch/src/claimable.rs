@@ -89,14 +89,19 @@ impl<'a> Claimable<'a> {
         })
     }
 
-    /// Returns the class under which an instance has work with the name and version of `like` in the ordinary queue.
+    /// Returns the class under which an instance has work with the name and version of `like`, in the ordinary queue or at the gate.
     pub(crate) fn class_of(
         self,
         key: &InstanceKey,
         kind: WorkKind,
         like: &Class,
     ) -> Option<&'a Class> {
-        let mut classes = self.0.queue.get(key.hub, kind)?.queue.classes_of(key);
+        let queue = self.0.queue.get(key.hub, kind).into_iter();
+        let gate = self.0.flow_control.gate(key.hub).into_iter();
+        let items = gate.flat_map(|it| it.items((key.clone(), 0)..=(key.clone(), u64::MAX)));
+        let lanes = items.filter_map(|(_, lane)| lane.filter(|it| it.class.0 == kind));
+        let queued = queue.flat_map(|it| it.queue.classes_of(key));
+        let mut classes = queued.chain(lanes.map(|it| &it.class.1));
         classes.find(|it| (&it.name, &it.version) == (&like.name, &like.version))
     }
 

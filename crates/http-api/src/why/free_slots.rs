@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_dispatch::Blocked;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
-use longhaul_limiter::Hold;
+use longhaul_limiter::{Hold, Need};
 use longhaul_proto::admin::v1::{MissedWork, WaitingWork, WorkerStream};
 use longhaul_types::WorkKind;
 use longhaul_work_reports::streams;
@@ -76,7 +76,9 @@ impl Facts<'_> {
             let advice = "restart that worker, which `longhaul cluster health` names, and please report this as a bug";
             return attention(reason(kind, text).with_advice(advice));
         }
-        if let Some(explained) = self.behind_other_work(wait, &waited, &ready) {
+        let explained = self.behind_older_start(wait, &waited);
+        if let Some(explained) = explained.or_else(|| self.behind_other_work(wait, &waited, &ready))
+        {
             return explained;
         }
         let text =
@@ -100,6 +102,25 @@ impl Facts<'_> {
             None | Some(Blocked::Stalled) if worker.unread_ms.is_some() => Some(Obstacle::Unread),
             blocked => blocked.map(Obstacle::Blocked),
         }
+    }
+
+    /// Returns a reason if the item is one of several starts of a tenant that runs no instance, and whose starts keep their order.
+    fn behind_older_start(&self, wait: &Wait<'_>, waited: &Phrase) -> Option<Reason> {
+        let Hold { account, .. } = wait.hold.filter(|it| it.need == Need::Start)?;
+        let definition = self.queues.queues.get(&account.queue)?.effective();
+        definition.limits_of(&account.tenant).instances?;
+        let figures = self.tenants.get(account);
+        let waiting = figures
+            .filter(|it| it.waiting > 1 && it.instances == 0)?
+            .waiting;
+        let text = phrase!(
+            "{waited}. Tenant {tenant} has {waiting} items waiting, and its instances start oldest first.",
+            waited,
+            tenant = Phrase::name(&account.tenant),
+            waiting
+        );
+        let advice = "check why the tenant's oldest pending instance is waiting; if this is that instance, run `longhaul cluster health`";
+        Some(reason(ReasonKind::Limited, text).with_advice(advice))
     }
 
     /// Returns a reason if work is handed out, and the free slots are only those between two items. `waited` begins the sentence.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use longhaul_engine::attention::{Reason, Selector};
-use longhaul_engine::history::event::parent_info;
+use longhaul_engine::history::event::{event_raised, parent_info};
 use longhaul_engine::instance::ParentLink;
 use longhaul_limiter::{
     Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, Pause,
@@ -337,6 +337,39 @@ async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
     limited.settle();
     limited.claim_nothing(&other);
     assert_eq!(limited.holders(), ["a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_reason_why_a_worker_gets_no_item_is_also_known_at_the_gate() {
+    let (mut limited, old) = one_place();
+    let _new = limited.fixture.stream_with(Capabilities {
+        extensions: Extensions {
+            large_payloads: true,
+            ..Extensions::NONE
+        },
+        ..Capabilities::default()
+    });
+    limited.create(&["a"]);
+    let key = Fixture::key("a");
+    let event = event_raised(limited.fixture.now, "Go", Some(b"blob:v1:payloads:1"));
+    let raise = Command::RaiseEvent {
+        key: key.clone(),
+        event,
+    };
+    limited.apply(raise);
+    limited.claim_nothing(&old);
+    let Fixture {
+        dispatcher,
+        worker_streams,
+        ..
+    } = &limited.fixture;
+    let work = (
+        WorkKind::Orchestration,
+        &Class::new("Job".into(), None, None),
+    );
+    let blocked = worker_streams.blocked(dispatcher, &key, work, NodeId(1));
+    let blocked = Vec::from_iter(blocked.iter().map(|it| (it.stream.stream, it.reason)));
+    assert_eq!(blocked, [(old.state.id, Blocked::MissingExtension)]);
 }
 
 #[tokio::test(start_paused = true)]

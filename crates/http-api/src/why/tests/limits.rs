@@ -7,6 +7,18 @@ use super::*;
 
 /// Explains an activity of the tenant `acme`, which has two at workers. `held_by` is `None` without a limiter.
 fn held(definition: Definition, held_by: Option<&str>) -> Reason {
+    let two = TenantFigures {
+        running: 2,
+        ..TenantFigures::default()
+    };
+    held_as(definition, held_by, (Need::Run, two))
+}
+
+fn held_as(
+    definition: Definition,
+    held_by: Option<&str>,
+    (need, figures): (Need, TenantFigures),
+) -> Reason {
     let queue = queue_name("payments").unwrap();
     let account = Account {
         queue: queue.clone(),
@@ -42,25 +54,19 @@ fn held(definition: Definition, held_by: Option<&str>) -> Reason {
     let status = ItemStatus {
         hold: Some(Hold {
             account: account.clone(),
-            need: Need::Run,
+            need,
         }),
         ..queued()
     };
     let inspection = waiting_for(vec![activity(1, "Charge", status)]);
-    let (streams, two) = (
-        [worker(0, None)],
-        TenantFigures {
-            running: 2,
-            ..TenantFigures::default()
-        },
-    );
+    let streams = [worker(0, None)];
     let facts = Facts {
         queues: QueueFacts {
             hub: HubId(1),
             queues: &queues,
             work: &work,
         },
-        tenants: BTreeMap::from([(account, two)]),
+        tenants: BTreeMap::from([(account, figures)]),
         ..facts(&inspection, &streams)
     };
     explain(&facts).reasons.remove(0)
@@ -70,6 +76,28 @@ fn at_a_time(concurrency: u32) -> Limits {
     Limits {
         concurrency: Some(concurrency),
         ..Limits::default()
+    }
+}
+
+#[test]
+fn a_start_of_a_tenant_with_an_instance_limit_may_wait_for_an_older_one() {
+    for (instances, waiting, is_named) in
+        [(Some(1), 3, true), (Some(1), 1, false), (None, 3, false)]
+    {
+        let definition = Definition {
+            tenant: Some(TenantKey::Instance),
+            tenant_limits: Limits {
+                instances,
+                ..Limits::default()
+            },
+            ..Definition::default()
+        };
+        let figures = TenantFigures {
+            waiting,
+            ..TenantFigures::default()
+        };
+        let reason = held_as(definition, Some(""), (Need::Start, figures));
+        assert_eq!(reason.text.contains("oldest first"), is_named, "{reason:?}");
     }
 }
 
