@@ -108,6 +108,8 @@ pub enum Sabotage {
     LostVacancies,
     /// The limiter does not learn which starts of different partitions go to the same workers.
     UnrelatedStarts,
+    /// The limiter does not learn which partitions still follow a pause that has ended.
+    HiddenRevisions,
     /// Nodes do not learn that a worker supports schedules.
     HiddenCapability,
     /// Nodes apply the responses that report a code mismatch.

@@ -9,7 +9,7 @@ use foldhash::HashSet;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables};
 use longhaul_limiter::{Account, Need, QueueName, Vacancy};
 use longhaul_types::{HubId, WorkKind};
-use longhaul_waiting::{ClassId, Index, ItemId, Presence, Queues, Report, RowClass, Windows};
+use longhaul_waiting::{ClassId, Index, ItemId, Presence, Queues, Report, Room, RowClass, Windows};
 
 use crate::queue::tracker::ItemState;
 use crate::report::on_disk::unread_work;
@@ -130,7 +130,7 @@ impl<'a> Pager<'a> {
         self.publish_crowded();
     }
 
-    /// Lets the windows read the work of tenants that are no longer at their limits, and loads the items that the limiter looks up.
+    /// Lets the windows read the work of tenants whose limits have room, and loads the items that the limiter looks up.
     /// Leaves the vacancies for which the read budget does not suffice.
     pub fn follow_vacancies(
         mut self,
@@ -148,10 +148,14 @@ impl<'a> Pager<'a> {
                 let classes = classes.into_iter().flatten();
                 let classes =
                     classes.filter_map(|(id, need)| (*need == vacancy.need).then_some(*id));
+                let room = Room {
+                    was_full: vacancy.was_full,
+                    items: vacancy.room,
+                };
                 for class in Vec::from_iter(classes) {
                     match vacancy.is_lookup() {
                         true => windows.load_oldest(&*index, (class, tenant), queues)?,
-                        false => windows.note_vacancy(class, tenant, vacancy.room),
+                        false => windows.note_vacancy(class, tenant, room),
                     }
                 }
                 if queues.is_budget_spent() {

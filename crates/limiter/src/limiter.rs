@@ -4,6 +4,7 @@
 //! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
 
 mod busy_pools;
+mod coverage;
 mod lane;
 mod lookups;
 mod meter;
@@ -15,11 +16,13 @@ mod start_order;
 mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use longhaul_types::HashRange;
 
+use self::coverage::Coverage;
 use self::place_counts::SessionNumber;
 use self::queue::{Granted, QueueState};
 use crate::hub_queues::HubQueues;
@@ -103,6 +106,7 @@ pub struct Limiter {
     waits_since: Option<Instant>,
     /// When it first granted permits. All buckets were empty then.
     origin: Option<Instant>,
+    coverage: Coverage,
     /// The task queues in which work waits for a limit.
     contended: BTreeSet<QueueName>,
     checked: Instant,
@@ -116,6 +120,10 @@ struct Session {
     /// The sequence number of its next report; `None` after its end.
     next: Option<u64>,
     heard: Instant,
+    /// See [`Report::revision`].
+    revision: Option<NonZeroU64>,
+    /// Whether it has reported all the work that waited when it opened.
+    has_caught_up: bool,
     /// Its usage without the instances, which each task queue counts itself.
     usage: BTreeMap<Account, Usage>,
     /// Whether it has ever had instances.
@@ -144,6 +152,17 @@ impl Session {
         };
         old.unwrap_or_default()
     }
+
+    /// Keeps a vacancy for the next answer. Half of the room is reserved for the tenants that were full.
+    fn announce(&mut self, vacancy: Vacancy) {
+        let most = match vacancy.was_full {
+            true => VACANCIES_MAX,
+            false => VACANCIES_MAX / 2,
+        };
+        if self.vacancies.len() < most {
+            self.vacancies.push(vacancy);
+        }
+    }
 }
 
 impl Limiter {
@@ -158,6 +177,7 @@ impl Limiter {
             last_session: 0,
             waits_since: Some(now),
             origin: None,
+            coverage: Coverage::default(),
             contended: BTreeSet::new(),
             checked: now,
             swept: now,
@@ -205,6 +225,9 @@ impl Limiter {
             return reopen;
         };
         (session.next, session.heard) = (Some(report.sequence + 1), now);
+        let is_catching_up = !session.has_caught_up;
+        session.has_caught_up |= !report.is_truncated();
+        session.revision = report.revision;
         let was_crowded = std::mem::replace(&mut session.crowded, report.crowded.clone());
         let lookups = match report.is_truncated() {
             true => Vec::new(),
@@ -218,11 +241,31 @@ impl Limiter {
             if self.waits_since.is_some() && self.unheard().is_empty() {
                 self.begin(now);
             }
+            for queue in &self.sessions[&range].crowded {
+                if let Some(state) = self.states.get_mut(queue) {
+                    state.drain_named_tenants(range);
+                }
+            }
+        }
+        if is_catching_up {
+            self.update_coverage(now);
             changed = self.states.keys().cloned().collect();
         }
         self.grant(changed, now);
         self.announce_vacancies(were_full);
         self.hand_out(range).unwrap_or(reopen)
+    }
+
+    /// Checks whether all sessions have reported their waiting work under the same definitions.
+    fn update_coverage(&mut self, now: Instant) {
+        let sessions = || self.sessions.values();
+        let revisions = BTreeSet::from_iter(sessions().filter_map(|it| it.revision));
+        let is_complete =
+            revisions.len() <= 1 && sessions().all(|it| it.next.is_some() && it.has_caught_up);
+        if self.coverage.update(is_complete, now) {
+            let states = self.states.values_mut();
+            states.for_each(QueueState::resume_all_starts);
+        }
     }
 
     /// Records in which task queues a session is crowded, and that it has responded to its lookups. Returns the task queues whose
@@ -278,16 +321,35 @@ impl Limiter {
                 continue;
             }
             for session in self.sessions.values_mut() {
-                if session.crowded.contains(&account.queue)
-                    && session.vacancies.len() < VACANCIES_MAX
-                {
-                    let account = account.clone();
-                    session.vacancies.push(Vacancy {
-                        account,
+                if session.crowded.contains(&account.queue) {
+                    session.announce(Vacancy {
+                        account: account.clone(),
                         need,
                         room,
+                        was_full: true,
                     });
                 }
+            }
+        }
+    }
+
+    /// Tells each crowded partition to load more of the tenants whose items it has run out of, if their limits have room.
+    fn announce_drained(&mut self, queue: &QueueName, now: Instant) {
+        let Some(state) = self.states.get_mut(queue) else {
+            return;
+        };
+        for (range, need, tenant) in state.take_drained() {
+            let session = self.sessions.get_mut(&range);
+            if let Some(session) = session.filter(|it| it.crowded.contains(queue))
+                && let room @ 1.. = state.room_of(&tenant, need, now)
+            {
+                let queue = queue.clone();
+                session.announce(Vacancy {
+                    account: Account { queue, tenant },
+                    need,
+                    room,
+                    was_full: false,
+                });
             }
         }
     }
@@ -314,6 +376,8 @@ impl Limiter {
             number: self.last_session,
             next: Some(0),
             heard: now,
+            revision: None,
+            has_caught_up: false,
             usage: BTreeMap::new(),
             has_had_instances: false,
             unfetched: Vec::new(),
@@ -386,7 +450,7 @@ impl Limiter {
                 range,
                 grant,
                 usage,
-            }) = state.grant(now)
+            }) = state.grant(!self.coverage.holds_starts(), now)
             {
                 let session = self
                     .sessions
@@ -404,9 +468,10 @@ impl Limiter {
                 session.vacancies.push(lookup);
             }
             match state.is_contended() {
-                true => self.contended.insert(queue),
+                true => self.contended.insert(queue.clone()),
                 false => self.contended.remove(&queue),
             };
+            self.announce_drained(&queue, now);
         }
     }
 
@@ -552,6 +617,7 @@ impl Limiter {
         {
             self.begin(now);
         }
+        self.update_coverage(now);
         self.states
             .values_mut()
             .for_each(|it| it.expire_lookups(now));

@@ -123,6 +123,8 @@ pub struct Report {
     pub limiter: u64,
     /// See [`HubQueues::sorted_at`](crate::HubQueues::sorted_at).
     pub sorted_at: u64,
+    /// The [revision](crate::HubQueues::revision) of the task queues that the partition follows; `None` before release 0.5.
+    pub revision: Option<NonZeroU64>,
     /// The session.
     pub session: SessionId,
     /// Counts the reports of the session. Number 0 opens it, and has all usage.
@@ -204,7 +206,7 @@ pub struct Grant {
     pub passes: bool,
 }
 
-/// A tenant that was at its limit for instances or concurrency, and has room again. Partitions then load its work from disk.
+/// A tenant whose limits have room that no item in memory uses. Partitions then load its work from disk.
 ///
 /// This is only a hint. If it is lost, the partitions find the work later, as they go through all tenants.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -215,6 +217,8 @@ pub struct Vacancy {
     pub need: Need,
     /// Number of further items that it allows, or zero for a [lookup](Vacancy::is_lookup).
     pub room: u32,
+    /// Whether the tenant has just been at its limit. Otherwise the partition has run out of its items, which is less urgent.
+    pub was_full: bool,
 }
 
 impl Vacancy {
@@ -223,6 +227,7 @@ impl Vacancy {
             account,
             need: Need::Start,
             room: 0,
+            was_full: false,
         }
     }
 

@@ -22,7 +22,7 @@ pub use class::{ClassId, ClassKind, Definitions, RowClass, Stage, work};
 pub use entries::{ClassEntry, Entry, Owner, batch_since, is_suspended, shows_signs, turn_since};
 pub use index::{AlarmChange, ClassChange, Index, IndexState, Report};
 pub use position::{Group, ItemId, Position};
-pub use windows::{CLASS_BYTES, Presence, Queues, Unread, Windows};
+pub use windows::{CLASS_BYTES, Presence, Queues, Room, Unread, Windows};
 
 /// Version of the rules by which entries are derived from records. Must be raised whenever they give other keys for the same
 /// record. A replica then builds its index again.

@@ -26,6 +26,7 @@ use longhaul_engine::TableFault;
 use longhaul_types::HubId;
 
 use self::read::Read;
+pub use self::window::Room;
 use self::window::{LINE_SIZE_MIN, Window};
 use crate::class::{ClassId, RowClass};
 use crate::index::{ClassChange, Index, Report};
@@ -301,8 +302,8 @@ impl Windows {
         self.set_aside_bytes > 0
     }
 
-    /// Reads up to `room` rows of a group before those of other closed groups, because its tenant is no longer at its limit.
-    pub fn note_vacancy(&mut self, id: ClassId, group: &Group, room: u32) {
+    /// Reads rows of a group before those of other closed groups, because its tenant's limits have room for them.
+    pub fn note_vacancy(&mut self, id: ClassId, group: &Group, room: Room) {
         let Some(window) = self.classes.get_mut(&id) else {
             return;
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use longhaul_cluster::catalog::MemberState;
 use longhaul_engine::Command;
 use longhaul_engine::seal::Seal;
-use longhaul_limiter::Pause;
+use longhaul_limiter::{DEFAULT_QUEUE, Pause};
 
 use super::long_plan::{self, LongFault, LongPlan, Step};
 use super::network::{HostId, LostNotices};
@@ -53,6 +53,11 @@ impl Simulation {
             match steps.next_if(|(at, _)| origin + *at <= it.now) {
                 Some((_, Step::Employ(host, plan))) => it.employ(host.index(), plan.clone()),
                 Some((_, Step::Seal(wanted))) => seal = Some(it.begin_sealing(*wanted)),
+                Some((_, Step::Pause(is_paused))) => {
+                    let mut definition = it.task_queues.wanted(DEFAULT_QUEUE);
+                    definition.pause = is_paused.then(Pause::default);
+                    it.set_task_queue(DEFAULT_QUEUE, definition);
+                }
                 None => {}
             }
             seal.take_if(|sealing| it.continue_sealing(sealing));

@@ -106,6 +106,8 @@ pub(super) enum Step {
     Employ(HostId, WorkerPlan),
     /// Seals or unseals all partitions.
     Seal(Seal),
+    /// Pauses or resumes the default task queue.
+    Pause(bool),
 }
 
 /// Returns the plan of a seed's long run, and the plan of its work.

@@ -4,6 +4,7 @@
 //!   starts   ████
 //!   workers     ├─ old ──────────┤            it may give back the first turns of two tenants
 //!                                ├─ new ──────────────────────────►
+//!   pause    ├─────┤
 //!   seal                  ├─────┤
 //! ```
 
@@ -34,6 +35,9 @@ const START_INTERVAL: Duration = Duration::from_millis(500);
 /// When the seal begins and ends, counted from the arrival of the first worker. No client starts an instance meanwhile.
 const SEAL: [Duration; 2] = [Duration::from_secs(12), Duration::from_secs(20)];
 
+/// When a pause ends, counted from the same time. It begins together with the first starts.
+const RESUMES_AFTER: Duration = Duration::from_secs(4);
+
 /// Runs the plan of a seed with tenants; `echo` prints the trace.
 #[must_use]
 pub fn run_with_tenants(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
@@ -49,6 +53,10 @@ pub fn run_with_tenants(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
     if rng.percent(50) {
         let seals = [Seal::Sealed(1), Seal::Open].map(Step::Seal);
         steps.extend(SEAL.map(|at| old_arrives + at).into_iter().zip(seals));
+    }
+    if seed % 4 == 1 {
+        steps.push((Duration::ZERO, Step::Pause(true)));
+        steps.push((old_arrives + RESUMES_AFTER, Step::Pause(false)));
     }
     steps.sort_by_key(|(at, _)| *at);
     let ends = new_arrives + Duration::from_secs(if has_refusals { 100 } else { 40 });

@@ -1,6 +1,6 @@
 //! Each tenant keeps within its instance limit, begins its oldest instance first, and does not wait while it has a free place.
 //!
-//! A tenant is *owed* a start while it has a free place, a connected worker would run its oldest waiting instance, and no seal or
+//! A tenant is *owed* a start while it has a free place, a connected worker would run its oldest waiting instance, and no pause, seal or
 //! change of leaders is under way. It gets the start within [`WAIT_MAX`] if one of its own instances has freed the place.
 //! Otherwise leaders may first have to go through all other tenants, and through the pause of items that were given back.
 
@@ -148,9 +148,11 @@ impl State {
 
     fn check_progress(&mut self, situation: &Situation) -> Result<(), String> {
         let (now, lap) = (situation.now, TURN_OF_TENANT * self.tenants.len() as u32);
+        let mut definitions = situation.definitions(DEFAULT_QUEUE).iter();
+        let is_open = self.is_calm(now) && definitions.all(|it| it.pause.is_none());
         for name in Vec::from_iter(self.tenants.keys().cloned()) {
             let tenant = &self.tenants[&name];
-            let has_room = tenant.placed.len() < limit(situation) && self.is_calm(now);
+            let has_room = tenant.placed.len() < limit(situation) && is_open;
             let oldest = tenant.waiting.first().map(|(_, it)| it);
             let owed = oldest.filter(|it| has_room && self.has_worker(it));
             let since = tenant.owed_since.unwrap_or(now);

@@ -32,6 +32,9 @@ impl LimiterTransport for SabotagedTransport {
         if sabotage == Sabotage::UnrelatedStarts {
             report.demands.iter_mut().for_each(|it| it.class = None);
         }
+        if sabotage == Sabotage::HiddenRevisions {
+            report.revision = None;
+        }
         let answered = self.inner.report(hub, report);
         async move {
             let mut answer = answered.await?;

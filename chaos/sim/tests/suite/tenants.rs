@@ -8,7 +8,8 @@ use crate::common::{chosen_seed, expect_kept, seeds};
 /// A search of at least this many seeds must produce every expected kind of event.
 const SEEDS: u64 = 40;
 
-const MUST_HAPPEN: [&str; 6] = [
+const MUST_HAPPEN: [&str; 7] = [
+    "task queue resumed",
     "sealed",
     "item refused for good",
     "worker stopped",

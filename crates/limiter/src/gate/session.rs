@@ -1,6 +1,7 @@
 //! A leader's end of its session with the limiter.
 
 use std::hash::Hash;
+use std::num::NonZeroU64;
 use std::time::Instant;
 
 use super::lane::Permit;
@@ -102,6 +103,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         Some(Report {
             limiter: session.limiter,
             sorted_at: self.queues.sorted_at(),
+            revision: NonZeroU64::new(self.queues.revision()),
             session: id,
             sequence: session.next - 1,
             // Such a report only asks for the limiter's id, and all usage can be large.
@@ -120,6 +122,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             return;
         };
         session.is_contended = is_contended;
+        let mut served = Vec::with_capacity(grants.len());
         for Grant {
             lane: number,
             tenant,
@@ -150,13 +153,17 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
                 tokens,
                 passes,
             });
+            self.offering.insert(number);
+            self.woken.push(lane.key.class.clone());
+            served.push((number, tenant));
+        }
+        for (number, tenant) in served {
+            let lane = self.lanes.get_mut(&number).expect("it has got a permit");
             // The report can wait until the permit is used or has expired.
             if lane.positions(&tenant).next().is_some() {
                 lane.changed.insert(tenant);
                 self.changed.insert(number);
             }
-            self.offering.insert(number);
-            self.woken.push(lane.key.class.clone());
         }
     }
 }

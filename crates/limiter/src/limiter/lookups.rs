@@ -45,6 +45,10 @@ struct Pending {
 }
 
 impl Lookups {
+    pub(super) fn has_crowded(&self) -> bool {
+        !self.crowded.is_empty()
+    }
+
     /// Returns whether pending lookups would already use up a lane's room.
     pub(super) fn fill(&self, id: LaneId, lane: &Lane) -> bool {
         self.by_lane.get(&id).is_some_and(|it| *it >= lane.room)
@@ -69,7 +73,7 @@ impl Lookups {
         tenant: &Tenant,
         now: Instant,
     ) -> bool {
-        if self.crowded.is_empty() || self.cleared.contains(tenant) {
+        if !self.has_crowded() || self.cleared.contains(tenant) {
             return false;
         }
         let pending = self.pending.entry(tenant.clone()).or_insert_with(|| {

@@ -16,12 +16,12 @@ use super::ranking::{LeftoverReason, Ranking};
 use super::start_order::StartOrder;
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
-use crate::definition::Definition;
+use crate::definition::{Definition, Limits};
 use crate::hub_queues::Queue;
 use crate::protocol::{Demand, Grant, Need, Usage};
 use crate::values::Tenant;
 
-/// Maximum number of waiting tenants whose room is added up for a status.
+/// Maximum number of waiting tenants whose room is added up for a status. That of further ones is extrapolated.
 const STATUS_TENANTS_MAX: usize = 1_000;
 
 /// A new permit.
@@ -44,6 +44,8 @@ pub(super) struct QueueState {
     lookups: Lookups,
     /// The lanes in which items wait.
     lanes: BTreeMap<LaneId, Lane>,
+    /// The tenants of which a partition has run out of items in memory, since the last [`QueueState::take_drained`].
+    drained: Vec<(HashRange, Need, Tenant)>,
     /// Number of permits so far.
     granted: u64,
     /// Number of the last permit of each round.
@@ -65,6 +67,7 @@ impl QueueState {
             start_order: StartOrder::default(),
             lookups: Lookups::default(),
             lanes: BTreeMap::new(),
+            drained: Vec::new(),
             granted: 0,
             last_served: [0; ROUNDS],
             reached: None,
@@ -158,7 +161,7 @@ impl QueueState {
         self.give_turns(tenant, lanes);
     }
 
-    fn resume_all_starts(&mut self) {
+    pub(super) fn resume_all_starts(&mut self) {
         for (tenant, lanes) in self.start_order.resume_all() {
             self.give_turns(&tenant, lanes);
         }
@@ -246,6 +249,11 @@ impl QueueState {
                 };
                 let turn = turn.unwrap_or_else(first_turn);
                 lane.set_turn(&want.tenant, turn);
+            } else {
+                self.tenants.leave(&want.tenant, id);
+                if want.count == 0 {
+                    self.drained.push((range, demand.need, want.tenant));
+                }
             }
         }
         if lane.wants.is_empty() {
@@ -255,7 +263,13 @@ impl QueueState {
 
     /// Forgets the demands of a partition.
     pub(super) fn forget(&mut self, range: HashRange) {
-        self.lanes.retain(|(of, _), _| *of != range);
+        self.lanes.retain(|id, lane| {
+            let is_forgotten = id.0 == range;
+            if is_forgotten {
+                lane.wants.keys().for_each(|it| self.tenants.leave(it, *id));
+            }
+            !is_forgotten
+        });
         self.resume_all_starts();
         self.lookups.forget(&mut self.lanes, range);
     }
@@ -263,6 +277,37 @@ impl QueueState {
     /// Records whether some of a partition's work waits only on disk.
     pub(super) fn set_crowded(&mut self, range: HashRange, is_crowded: bool) {
         self.lookups.set_crowded(&mut self.lanes, range, is_crowded);
+    }
+
+    /// Treats the tenants with limits of their own as drained, because these limits may have been raised.
+    pub(super) fn drain_named_tenants(&mut self, range: HashRange) {
+        for (
+            name,
+            Limits {
+                instances,
+                concurrency,
+                ..
+            },
+        ) in self
+            .queue
+            .effective()
+            .tenants
+            .iter()
+            .map(|(name, it)| (name, it.limits))
+        {
+            let needs = [
+                instances.map(|_| Need::Start),
+                concurrency.map(|_| Need::Run),
+            ];
+            let needs = needs.into_iter().flatten();
+            self.drained
+                .extend(needs.map(|need| (range, need, name.as_str().into())));
+        }
+    }
+
+    /// Returns the tenants of which a partition has run out of items in memory, because these were served or evicted.
+    pub(super) fn take_drained(&mut self) -> Vec<(HashRange, Need, Tenant)> {
+        std::mem::take(&mut self.drained)
     }
 
     /// Returns the partitions that have to load a tenant's oldest start.
@@ -280,8 +325,9 @@ impl QueueState {
         self.lookups.expire(&mut self.lanes, now);
     }
 
-    /// Grants the next permit, if the limits allow one, and a lane has room for it or it passes.
-    pub(super) fn grant(&mut self, now: Instant) -> Option<Granted> {
+    /// Grants the next permit, if the limits allow one, and a lane has room for it or it passes. `knows_all_starts` is false
+    /// while ordered starts have to wait for the [reports of other partitions](super::coverage).
+    pub(super) fn grant(&mut self, knows_all_starts: bool, now: Instant) -> Option<Granted> {
         self.total.refill(self.allowance(), now);
         while let Some(tenant) = self.tenants.take_due(now) {
             self.unblock(&tenant);
@@ -293,6 +339,11 @@ impl QueueState {
             let limit = self.queue.effective().limits_of(&tenant).instances;
             let limit = limit.filter(|_| self.lanes[&id].need == Need::Start);
             let lanes = &mut self.lanes;
+            if limit.is_some() && !knows_all_starts {
+                let lane = lanes.get_mut(&chosen)?;
+                self.start_order.defer_to_unknown((chosen, lane), &tenant);
+                continue;
+            }
             let waits = (limit.is_some() && self.start_order.defer(lanes, id, &tenant))
                 || (limit == Some(1) && self.lookups.defer(lanes, (chosen, turn), &tenant, now));
             if !waits {
@@ -313,6 +364,10 @@ impl QueueState {
             self.ranking.note_served(reason, self.granted);
         }
         lane.serve(&tenant);
+        if !lane.wants.contains_key(&tenant) {
+            self.tenants.leave(&tenant, id);
+            self.drained.push((id.0, lane.need, tenant.clone()));
+        }
         if lane.wants.is_empty() {
             self.lanes.remove(&id);
         }
@@ -425,9 +480,16 @@ impl QueueState {
         self.tenants.places(self.queue.effective(), tenant, need)
     }
 
-    /// Returns whether work waited for a limit when [`QueueState::grant`] last returned `None`.
+    /// Returns how many further items all of a tenant's own limits allow, including its rate.
+    pub(super) fn room_of(&mut self, tenant: &Tenant, need: Need, now: Instant) -> u32 {
+        self.tenants.room(self.queue.effective(), tenant, need, now)
+    }
+
+    /// Returns whether work waited for a limit when [`QueueState::grant`] last returned `None`, or may wait for one on disk.
     pub(super) fn is_contended(&self) -> bool {
-        self.reached.is_some() || self.tenants.blocked().next().is_some()
+        self.reached.is_some()
+            || self.tenants.blocked().next().is_some()
+            || self.lookups.has_crowded()
     }
 
     /// Returns when that work may get a permit without any report.
@@ -467,16 +529,12 @@ impl QueueState {
         let mut status = Status::default();
         for need in Need::ALL {
             let lanes = self.lanes.values().filter(|it| it.need == need);
-            let waiting: BTreeSet<&Tenant> = lanes
-                .flat_map(|it| it.wants.keys())
-                .take(STATUS_TENANTS_MAX)
-                .collect();
+            let (waiting, scale) = sample_tenants(&Vec::from_iter(lanes));
             let rooms = waiting
                 .iter()
                 .map(|tenant| self.tenants.room(definition, tenant, need, now));
-            let room = rooms
-                .fold(0, u32::saturating_add)
-                .min(self.total.room(definition.limits, need));
+            let room = f64::from(rooms.fold(0, u32::saturating_add)) * scale;
+            let room = (room as u32).min(self.total.room(definition.limits, need));
             let of_tenant = waiting
                 .iter()
                 .find_map(|tenant| self.tenants.reached(definition, tenant, need, now));
@@ -489,4 +547,21 @@ impl QueueState {
         }
         status
     }
+}
+
+/// Returns the first of the tenants that wait in these lanes, and the estimated factor by which all of them are more.
+fn sample_tenants<'a>(lanes: &[&'a Lane]) -> (BTreeSet<&'a Tenant>, f64) {
+    let mut by_name = Vec::from_iter(lanes.iter().map(|it| it.wants.keys().peekable()));
+    let (mut sample, mut wants) = (BTreeSet::new(), 0);
+    while sample.len() < STATUS_TENANTS_MAX
+        && let Some(next) = by_name.iter_mut().filter_map(|it| it.peek().copied()).min()
+    {
+        wants += by_name
+            .iter_mut()
+            .filter_map(|it| it.next_if_eq(&next))
+            .count();
+        sample.insert(next);
+    }
+    let all: usize = lanes.iter().map(|it| it.wants.len()).sum();
+    (sample, all as f64 / wants.max(1) as f64)
 }

@@ -52,6 +52,12 @@ impl StartOrder {
         true
     }
 
+    /// Takes away a tenant's turn in the lane `id`, because a partition may have an older start that it has not reported yet.
+    pub(super) fn defer_to_unknown(&mut self, (id, lane): (LaneId, &mut Lane), tenant: &Tenant) {
+        lane.set_turn(tenant, None);
+        self.deferred.entry(tenant.clone()).or_default().insert(id);
+    }
+
     /// Returns the lanes in which a tenant has waited, because its oldest start may have changed.
     pub(super) fn resume(&mut self, tenant: &str) -> BTreeSet<LaneId> {
         self.deferred.remove(tenant).unwrap_or_default()

@@ -45,8 +45,8 @@ pub(super) struct Tenants {
     pub(super) place_counts: PlaceCounts,
     /// The last turn of any tenant, by round.
     clocks: [u64; ROUNDS],
-    /// The tenants that have reached a limit, with the lanes in which they wait.
-    blocked: BTreeMap<Tenant, BTreeSet<LaneId>>,
+    /// The tenants that have reached a limit, for as long as they wait in a lane.
+    blocked: BTreeMap<Tenant, Blocked>,
     /// When blocked tenants get a token.
     next_tokens: BTreeSet<(Instant, Tenant)>,
     /// When all buckets were empty.
@@ -58,6 +58,13 @@ struct State {
     meter: Meter,
     /// `None` until it gets a permit.
     last_turns: Option<Box<[u64; ROUNDS]>>,
+}
+
+#[derive(Debug, Default)]
+struct Blocked {
+    lanes: BTreeSet<LaneId>,
+    /// Its entry in [`Tenants::next_tokens`].
+    next_token: Option<Instant>,
 }
 
 fn allowance(definition: &Definition, tenant: &str) -> Allowance {
@@ -132,15 +139,34 @@ impl Tenants {
             return false;
         };
         let next_token = meter.next_token(allowance).filter(|_| limit == Limit::Rate);
-        self.next_tokens
-            .extend(next_token.map(|at| (at, tenant.clone())));
-        self.blocked.entry(tenant.clone()).or_default().insert(lane);
+        let blocked = self.blocked.entry(tenant.clone()).or_default();
+        blocked.lanes.insert(lane);
+        if let Some(at) = next_token {
+            if let Some(before) = blocked.next_token.replace(at) {
+                self.next_tokens.remove(&(before, tenant.clone()));
+            }
+            self.next_tokens.insert((at, tenant.clone()));
+        }
         true
     }
 
     /// Returns the lanes in which a blocked tenant waits, because its limits have to be checked again.
-    pub(super) fn unblock(&mut self, tenant: &str) -> BTreeSet<LaneId> {
-        self.blocked.remove(tenant).unwrap_or_default()
+    pub(super) fn unblock(&mut self, tenant: &Tenant) -> BTreeSet<LaneId> {
+        let blocked = self.blocked.remove(tenant).unwrap_or_default();
+        if let Some(at) = blocked.next_token {
+            self.next_tokens.remove(&(at, tenant.clone()));
+        }
+        blocked.lanes
+    }
+
+    /// Records that a tenant no longer waits in a lane.
+    pub(super) fn leave(&mut self, tenant: &Tenant, lane: LaneId) {
+        if let Some(blocked) = self.blocked.get_mut(tenant)
+            && blocked.lanes.remove(&lane)
+            && blocked.lanes.is_empty()
+        {
+            self.unblock(tenant);
+        }
     }
 
     /// Returns the blocked tenants.
@@ -249,12 +275,14 @@ impl Tenants {
         }
     }
 
-    /// Returns the tenants that have nothing but instances.
+    /// Returns the tenants that have nothing but instances, and whose state could be created again.
     pub(super) fn resting(&mut self, definition: &Definition, now: Instant) -> BTreeSet<Tenant> {
         let resting = self.states.iter_mut().filter_map(|(tenant, state)| {
             let allowance = allowance(definition, tenant);
             state.meter.refill(allowance, now);
-            state.meter.is_idle(allowance).then(|| tenant.clone())
+            // A slow rate would otherwise keep every tenant that was ever checked.
+            let is_new = state.last_turns.is_none() && state.meter.usage.is_only_instances();
+            (is_new || state.meter.is_idle(allowance)).then(|| tenant.clone())
         });
         resting.collect()
     }
@@ -262,5 +290,40 @@ impl Tenants {
     /// Forgets all about resting tenants except for their instances.
     pub(super) fn forget(&mut self, resting: &BTreeSet<Tenant>) {
         self.states.retain(|tenant, _| !resting.contains(tenant));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use longhaul_types::HashRange;
+
+    use super::*;
+    use crate::definition::Limits;
+
+    #[test]
+    fn nothing_remains_of_a_blocked_tenant_that_has_left_all_its_lanes() {
+        let definition = Definition {
+            tenant_limits: Limits {
+                rate: Some("1/h".parse().expect("a rate")),
+                ..Limits::default()
+            },
+            ..Definition::default()
+        };
+        let (origin, tenant) = (Instant::now(), Tenant::from("a"));
+        let mut tenants = Tenants::new(origin, 1);
+        let lanes = [1, 2].map(|it| (HashRange::around(0, 0), it));
+        for lane in lanes {
+            let now = origin + Duration::from_millis(333 * lane.1);
+            assert!(tenants.block(&definition, &tenant, (lane, Need::Run), now));
+        }
+        for (lane, left) in lanes.into_iter().zip([1, 0]) {
+            tenants.leave(&tenant, lane);
+            let entries = (tenants.blocked.len(), tenants.next_tokens.len());
+            assert_eq!(entries, (left, left));
+        }
+        let resting = tenants.resting(&definition, origin + Duration::from_secs(1));
+        assert_eq!(resting, [tenant].into());
     }
 }

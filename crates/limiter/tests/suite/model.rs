@@ -400,6 +400,7 @@ impl World {
         let report = Report {
             limiter: limiter.id(),
             sorted_at: self.queues.sorted_at(),
+            revision: None,
             session: SessionId {
                 range,
                 term,

@@ -89,6 +89,7 @@ pub(crate) fn report_to_wire(hub: HubId, report: &Report) -> wire::Report {
         session: Some(session_to_wire(hub, report.session)),
         limiter: report.limiter,
         sorted_at: report.sorted_at,
+        revision: report.revision.map_or(0, NonZeroU64::get),
         sequence: report.sequence,
         usage: usage.collect(),
         demands: demands.collect(),
@@ -146,6 +147,7 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
     let report = Report {
         limiter: message.limiter,
         sorted_at: message.sorted_at,
+        revision: NonZeroU64::new(message.revision),
         session,
         sequence: message.sequence,
         usage: usage.collect(),
@@ -173,6 +175,7 @@ pub(crate) fn answer_to_wire(answer: Answer) -> Response {
                 tenant: it.account.tenant.to_string(),
                 need: it.need as u32,
                 room: it.room,
+                was_full: it.was_full,
             });
             Response::Permits(wire::Permits {
                 grants: grants.collect(),
@@ -205,6 +208,7 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
                     },
                     need: need(it.need)?,
                     room: it.room,
+                    was_full: it.was_full,
                 })
             });
             Ok(Answer::Permits {
@@ -262,6 +266,7 @@ mod tests {
         let sent = Report {
             limiter: u64::MAX,
             sorted_at: 1,
+            revision: NonZeroU64::new(13),
             session: SessionId {
                 range: HashRange::around(3 << 62, 2),
                 term: 2,
@@ -315,6 +320,7 @@ mod tests {
                     account,
                     need: Need::Run,
                     room: 12,
+                    was_full: true,
                 }],
             },
             Answer::Reopen { limiter: 0 },

@@ -294,7 +294,12 @@ impl Leader {
         first.cloned()
     }
 
-    fn note_vacancy(&mut self, group: &str, room: u32) {
+    fn note_vacancy(&mut self, group: &str, items: u32) {
+        self.note_room(group, true, items);
+    }
+
+    fn note_room(&mut self, group: &str, was_full: bool, items: u32) {
+        let room = Room { was_full, items };
         self.windows
             .note_vacancy(class(0).id(), &group.into(), room);
         self.read_all();
@@ -510,6 +515,26 @@ fn a_tenant_with_a_vacancy_gets_as_many_items_as_it_has_room_for_at_once() {
 }
 
 #[test]
+fn a_vacancy_of_a_tenant_with_an_open_line_takes_effect_when_that_closes() {
+    for (was_full, further) in [(true, 20), (false, LINE_SIZE_MIN)] {
+        let mut leader = with_tenants(50, 30);
+        leader.note_vacancy("t40", 1);
+        leader.note_room("t40", was_full, 20);
+        assert_eq!(leader.drain("t40"), 1 + further);
+    }
+}
+
+#[test]
+fn a_tenant_that_was_full_gets_an_extra_line_before_the_others() {
+    let mut leader = with_tenants(50, 3);
+    (20..49).for_each(|it| leader.note_room(&format!("t{it}"), false, 1));
+    leader.note_vacancy("t49", 1);
+    assert_eq!(leader.first_of("t49"), None);
+    assert_eq!(leader.drain("t20"), 1);
+    assert_eq!(leader.drain("t49"), 1);
+}
+
+#[test]
 fn vacancies_beyond_the_extra_lines_wait_for_one_and_do_not_stop_the_lap() {
     let mut leader = with_tenants(50, 3);
     let tenants = Vec::from_iter((20..50).map(|it| format!("t{it}")));
@@ -605,7 +630,7 @@ proptest! {
             let written = leader.memory.items.keys().filter(|it| leader.windows.has_item(it));
             match (other, pick(written.cloned().collect(), at)) {
                 (0, Some(item)) => leader.set_aside(&item),
-                (1, _) => leader.note_vacancy(&(at % 5).to_string(), 1 + (at % 3) as u32),
+                (1, _) => leader.note_room(&(at % 5).to_string(), at % 2 == 0, 1 + (at % 3) as u32),
                 _ => {}
             }
         }

@@ -4,7 +4,8 @@
 //! fill, and closes when that is used up, so that the lap can open the next one. The exception is a **blocked** class, most of whose
 //! tenants are at their own limits. There the idle lines close, and the others compete with no closed one, so they are filled again.
 //!
-//! A tenant with a **vacancy** does not wait for the lap. It gets an extra line, for as many items as its limit allows.
+//! A tenant with a **vacancy** does not wait for the lap. It gets an extra line, for as many items as its limit allows, as soon as its
+//! present line has closed.
 //!
 //! `class_size` is always the maximum number of the class's queued items.
 
@@ -24,8 +25,17 @@ use crate::position::{Group, Position};
 pub(super) const LINES_MAX: usize = 1_024;
 pub(super) const LINE_SIZE_MIN: usize = 8;
 
-/// Maximum number of vacancies that wait for an extra line. The lap finds the rows of any further ones.
+/// Maximum number of vacancies of each urgency that wait for an extra line. The lap finds the rows of any further ones.
 const VACANCIES_MAX: usize = 4_096;
+
+/// The room that a tenant's limits have for further items.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Room {
+    /// Whether the tenant has just been at its limit. Otherwise it only gets one fill, after the tenants that have.
+    pub was_full: bool,
+    /// Number of items.
+    pub items: u32,
+}
 
 #[derive(Debug)]
 pub(super) struct Window {
@@ -39,8 +49,8 @@ pub(super) struct Window {
     lines: BTreeMap<Group, Box<Line>>,
     /// Number of the extra lines among them. They have as much room as the others, so that neither kind can starve the other.
     extra_lines: usize,
-    /// The groups that wait for an extra line, each with its allowance.
-    vacancies: VecDeque<(Group, u32)>,
+    /// The groups that wait for an extra line, the urgent ones first.
+    vacancies: [VecDeque<(Group, Room)>; 2],
     /// Number of the queued items in all lines.
     queued: usize,
     /// The lines that have unread rows and room for them.
@@ -63,6 +73,8 @@ struct Line {
     cursor: Option<Position>,
     /// For an extra line: how many more items it may queue.
     allowance: Option<u32>,
+    /// A vacancy that has to wait until this line has closed.
+    next_room: Option<Room>,
     /// Whether it has had no queued item since it was opened.
     is_new: bool,
     /// Whether it was opened since the last tick, and whether an item has left it since then.
@@ -80,7 +92,7 @@ impl Window {
             held: HashSet::default(),
             lines: BTreeMap::new(),
             extra_lines: 0,
-            vacancies: VecDeque::new(),
+            vacancies: Default::default(),
             queued: 0,
             low: BTreeSet::new(),
             lap: None,
@@ -181,13 +193,22 @@ impl Window {
         self.lines.get_mut(group).map(Box::as_mut)
     }
 
-    /// Lets a group whose tenant has room for `allowance` items go before the lap.
-    pub(super) fn note_vacancy(&mut self, group: &Group, allowance: u32, class_size: usize) {
-        self.set_aside.prefer(group);
-        if self.vacancies.len() < VACANCIES_MAX {
-            self.vacancies.push_back((group.clone(), allowance));
+    /// Lets a group whose tenant has room go before the lap.
+    pub(super) fn note_vacancy(&mut self, group: &Group, room: Room, class_size: usize) {
+        if room.was_full {
+            self.set_aside.prefer(group);
         }
+        self.queue_vacancy(group, room);
         self.open_extra_lines(class_size);
+    }
+
+    fn queue_vacancy(&mut self, group: &Group, room: Room) {
+        let waiting = &mut self.vacancies[usize::from(!room.was_full)];
+        if let Some(line) = self.lines.get_mut(group) {
+            line.next_room = line.next_room.max(Some(room));
+        } else if waiting.len() < VACANCIES_MAX {
+            waiting.push_back((group.clone(), room));
+        }
     }
 
     /// Gives a group an extra line for one item, unless it has a line.
@@ -199,9 +220,15 @@ impl Window {
 
     pub(super) fn open_extra_lines(&mut self, class_size: usize) {
         while self.extra_lines < self.lines_max(class_size)
-            && let Some((group, allowance)) = self.vacancies.pop_front()
+            && let Some((group, room)) = self.vacancies.iter_mut().find_map(VecDeque::pop_front)
         {
-            if self.has_closed_lines() && !self.lines.contains_key(&group) {
+            if self.lines.contains_key(&group) {
+                self.queue_vacancy(&group, room);
+            } else if self.has_closed_lines() {
+                let allowance = match room.was_full {
+                    true => room.items,
+                    false => room.items.min(LINE_SIZE_MIN as u32),
+                };
                 self.insert_line(&group, Some(allowance));
             }
         }
@@ -217,6 +244,7 @@ impl Window {
             queued: BTreeSet::new(),
             cursor,
             allowance,
+            next_room: None,
             is_new: true,
             is_young: true,
             has_moved: false,
@@ -234,7 +262,11 @@ impl Window {
             Some(_) => self.extra_lines -= 1,
             None => self.is_crowded = false,
         }
-        self.needs_lap |= line.cursor.is_some() || !line.queued.is_empty();
+        let has_rows = line.cursor.is_some() || !line.queued.is_empty();
+        self.needs_lap |= has_rows;
+        if let Some(room) = line.next_room.filter(|_| has_rows) {
+            self.queue_vacancy(group, room);
+        }
         self.queued -= line.queued.len();
         for row in &line.queued {
             self.known.remove(row);

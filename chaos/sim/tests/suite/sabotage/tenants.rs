@@ -23,6 +23,15 @@ fn vacancies_that_are_lost() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
+fn starts_that_are_granted_before_all_partitions_have_resumed() {
+    expect_broken(
+        Sabotage::HiddenRevisions,
+        "the instances of a tenant begin oldest first",
+    );
+}
+
+#[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn starts_that_are_not_compared_across_partitions() {
     expect_broken(
         Sabotage::UnrelatedStarts,

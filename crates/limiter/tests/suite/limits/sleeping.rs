@@ -78,3 +78,20 @@ fn the_instances_of_a_silent_partition_stop_counting() {
         assert_eq!(cluster.count("a", Need::Start), 1);
     }
 }
+
+#[test]
+fn the_room_of_thousands_of_waiting_tenants_is_estimated_from_some_of_them() {
+    let mut cluster = Cluster::new(NO_LIMITS, limit(Need::Start, 1));
+    cluster.slots = None;
+    for number in 0..3_000 {
+        let tenant: &str = String::leak(format!("{number:04}"));
+        for partition in [number % PARTITIONS, (number + 1) % PARTITIONS] {
+            cluster.add(1, START.of(tenant).at(partition));
+        }
+        if number % 2 == 0 {
+            set_place(&mut cluster, 0, &format!("{tenant}:1"), true);
+        }
+    }
+    cluster.settle();
+    assert_eq!(cluster.status().room[Need::Start as usize], 1_500);
+}

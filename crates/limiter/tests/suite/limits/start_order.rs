@@ -111,6 +111,73 @@ fn a_partition_that_workers_cannot_reach_stops_no_starts_unless_tenants_have_ins
     assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
 }
 
+/// Returns a cluster that was paused while each partition got a start of the tenant `a`, the last partition the oldest one.
+fn paused_with_starts() -> Cluster {
+    let mut cluster = with_starts([]);
+    cluster.define(with_pause(&cluster, Some(Pause::default())));
+    for (since, partition) in (1..).zip((0..PARTITIONS).rev()) {
+        cluster.add(1, start("a", since, partition));
+    }
+    cluster.pass(ms(5_000), ms(100));
+    cluster
+}
+
+fn with_pause(cluster: &Cluster, pause: Option<Pause>) -> Arc<HubQueues> {
+    let change = Change {
+        pause: Some(pause),
+        ..Change::default()
+    };
+    Arc::new(cluster.queues.changed(change))
+}
+
+#[test]
+fn starts_keep_their_order_when_partitions_learn_one_by_one_that_a_pause_has_ended() {
+    let mut cluster = paused_with_starts();
+    let resumed = with_pause(&cluster, None);
+    for partition in 0..PARTITIONS {
+        cluster.leaders[partition].gate.define(resumed.clone());
+        cluster.pass(ms(100), ms(10));
+    }
+    cluster.end(4);
+    assert_eq!(started(&cluster, "a"), [1, 2, 3, 4].map(Place::Since));
+}
+
+#[test]
+fn a_silent_partition_delays_starts_after_a_pause_only_briefly() {
+    let mut cluster = paused_with_starts();
+    cluster.leaders[3].is_silent = true;
+    cluster.define(with_pause(&cluster, None));
+    cluster.pass(ms(900), ms(10));
+    assert_eq!(started(&cluster, "a"), []);
+    cluster.pass(ms(700), ms(10));
+    assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+}
+
+#[test]
+fn starts_keep_their_order_while_the_halves_of_a_split_open_their_sessions() {
+    let mut cluster = with_starts([]);
+    let [first, second] = cluster.leaders[0].id.range.halves();
+    let id = SessionId {
+        range: second,
+        ..cluster.leaders[0].id
+    };
+    cluster.leaders[0].id.range = first;
+    cluster.leaders.push(Leader {
+        gate: Gate::new(cluster.queues.clone()),
+        id,
+        reported: cluster.now,
+        is_silent: true,
+        is_asked: true,
+        vacancies: Vec::new(),
+    });
+    cluster.add(1, start("a", 1, PARTITIONS));
+    cluster.add(1, start("a", 2, 0));
+    cluster.pass(ms(300), ms(10));
+    cluster.leaders[PARTITIONS].is_silent = false;
+    cluster.end(2);
+    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+}
+
 /// Returns a cluster whose partition 1 has work on disk, and has been asked for the oldest start of the tenant `a`.
 fn with_a_lookup() -> Cluster {
     let mut cluster = with_starts([start("a", 2, 0)]);
