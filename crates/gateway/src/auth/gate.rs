@@ -27,7 +27,7 @@ use super::issuers::{Issuer, Issuers};
 use super::limits::Limits;
 use super::presented::Presented;
 use super::rules::{Rules, Sources};
-use super::streams::{Renewals, StreamOwners};
+use super::streams::{Rejections, Renewals};
 use super::tokens::{PREFIX as TOKEN_PREFIX, Tokens};
 
 /// How often files with keys are checked for changes.
@@ -54,15 +54,13 @@ struct Inner {
     clock: Arc<dyn Clock>,
     limits: Limits,
     renewals: Renewals,
-    stream_owners: StreamOwners,
+    rejections: Rejections,
     audit: AuditLog,
 }
 
 /// The reason why a credential is not accepted, or not yet.
 enum Unchecked {
     Refused(SignInError),
-    /// It is authentic, and has only expired.
-    Expired(Arc<Caller>),
     /// The keys of this issuer have to be fetched.
     NeedsKeys(Arc<Issuer>),
 }
@@ -75,18 +73,6 @@ impl From<SignInError> for Unchecked {
 
 fn invalid(reason: impl Into<String>) -> SignInError {
     SignInError::Invalid(reason.into())
-}
-
-fn expired(caller: &Caller) -> SignInError {
-    invalid(match (caller.identity(), caller.credential.issued) {
-        (Identity::Key { name, .. }, None) => {
-            format!("the key {name} has expired; use `longhaul key rotate` to replace it")
-        }
-        (Identity::Certificate { .. }, _) => {
-            "the certificate of this connection has expired; connect with a new one".to_owned()
-        }
-        _ => "the session or access token has expired; sign in again".to_owned(),
-    })
 }
 
 impl Gate {
@@ -109,7 +95,7 @@ impl Gate {
             known: Mutex::default(),
             limits: Limits::new(sources.settings().calls_per_second),
             renewals: Renewals::default(),
-            stream_owners: StreamOwners::default(),
+            rejections: Rejections::default(),
             audit,
             sources,
             clock,
@@ -253,8 +239,8 @@ impl Gate {
         &self.0.renewals
     }
 
-    pub(super) fn stream_owners(&self) -> &StreamOwners {
-        &self.0.stream_owners
+    pub(super) fn rejections(&self) -> &Rejections {
+        &self.0.rejections
     }
 
     /// Returns the time in seconds since 1970.
@@ -316,19 +302,10 @@ impl Gate {
             Ok(caller) => Ok(caller),
             Err(_) if self.is_open() => Ok(self.rules().anonymous.clone()),
             Err(Unchecked::Refused(error)) => Err(error),
-            Err(Unchecked::Expired(caller)) => Err(expired(&caller)),
             Err(Unchecked::NeedsKeys(issuer)) => Err(invalid(format!(
                 "{} has not announced the key that has signed this token",
                 issuer.checks.issuer
             ))),
-        }
-    }
-
-    /// Returns the holder of a credential that is rejected only because it has expired.
-    pub(super) fn expired_caller(&self, presented: Presented<'_>) -> Option<Arc<Caller>> {
-        match self.check(presented) {
-            Err(Unchecked::Expired(caller)) => Some(caller),
-            _ => None,
         }
     }
 
@@ -343,7 +320,7 @@ impl Gate {
                 };
                 let credential =
                     Credential::original(identity, CredentialKind::Certificate, Some(expires));
-                return self.unexpired(self.holder(&self.rules(), credential)?);
+                return Ok(self.accept(&self.rules(), credential)?);
             }
             Presented::Session(session) => (session, true),
             Presented::Bearer(text) => (text, false),
@@ -366,7 +343,7 @@ impl Gate {
         } else {
             self.of_issuer(&rules, text, now)?
         };
-        let caller = self.unexpired(self.holder(&rules, credential)?)?;
+        let caller = self.accept(&rules, credential)?;
         let mut known = self.0.known.lock();
         if self.generation() == rules.generation {
             if known.len() >= KNOWN_MAX {
@@ -386,22 +363,6 @@ impl Gate {
         rules: &Rules,
         credential: Credential,
     ) -> Result<Arc<Caller>, SignInError> {
-        let caller = self.holder(rules, credential)?;
-        match caller.has_expired(self.now()) {
-            true => Err(expired(&caller)),
-            false => Ok(caller),
-        }
-    }
-
-    fn unexpired(&self, caller: Arc<Caller>) -> Result<Arc<Caller>, Unchecked> {
-        match caller.has_expired(self.now()) {
-            true => Err(Unchecked::Expired(caller)),
-            false => Ok(caller),
-        }
-    }
-
-    /// Returns the holder of an authentic credential, unless that was revoked or locked out.
-    fn holder(&self, rules: &Rules, credential: Credential) -> Result<Arc<Caller>, SignInError> {
         // Before the node knows its cluster, it does not know who is locked out.
         if !matches!(
             credential.identity,
@@ -409,8 +370,25 @@ impl Gate {
         ) {
             self.tokens()?;
         }
-        let caller = rules.policy.caller(credential);
-        caller.map(Arc::new).map_err(|ended| invalid(ended.0))
+        let caller = rules
+            .policy
+            .caller(credential)
+            .map_err(|ended| invalid(ended.0))?;
+        if !caller.has_expired(self.now()) {
+            return Ok(Arc::new(caller));
+        }
+        Err(invalid(
+            match (caller.identity(), caller.credential.issued) {
+                (Identity::Key { name, .. }, None) => {
+                    format!("the key {name} has expired; use `longhaul key rotate` to replace it")
+                }
+                (Identity::Certificate { .. }, _) => {
+                    "the certificate of this connection has expired; connect with a new one"
+                        .to_owned()
+                }
+                _ => "the session or access token has expired; sign in again".to_owned(),
+            },
+        ))
     }
 
     fn of_key(&self, rules: &Rules, text: &str, hash: &KeyHash) -> Result<Credential, SignInError> {

@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 use super::audit::{AuditedCall, Outcome};
 use super::presented::{Presented, Sessions};
 use super::requests::{Client, Origin};
-use super::streams::{LongCallCredential, Worker};
+use super::streams::{LongCallCredential, Sender, Worker};
 use super::{Gate, requests};
 use crate::grpc::{Answer, Peer, Services};
 use crate::keda_calls;
@@ -200,10 +200,10 @@ where
                 self.answer(request, rule, caller).await
             }
             Err(error) => {
-                if let Some(caller) = self.finishing_worker(&request, presented) {
-                    return self.answer(request, rule, caller).await;
-                }
                 if let SignInError::Invalid(reason) = &error {
+                    if is_answer(request.uri().path()) {
+                        gate.rejections().record(self.sender(&request));
+                    }
                     self.audited(&request, rule, None)
                         .end(Outcome::Refused(reason.clone()));
                     gate.limits()
@@ -213,22 +213,6 @@ where
                 Ok(status_of(&error).into_http())
             }
         }
-    }
-
-    /// Returns the caller if it returns work with the expired credential of its open stream. SDKs drop a rejected
-    /// result, and the item would stay leased until the stream ends.
-    fn finishing_worker(
-        &self,
-        request: &Request<Incoming>,
-        presented: Presented<'_>,
-    ) -> Option<Arc<Caller>> {
-        let gate = &self.guard.gate;
-        let caller = is_answer(request.uri().path()).then(|| gate.expired_caller(presented))??;
-        let worker = self.worker(request, &caller)?;
-        let has_stream = gate
-            .stream_owners()
-            .contains(worker, self.hub(request), &caller);
-        has_stream.then_some(caller)
     }
 
     /// Serves a call of a known caller, if it has the right.
@@ -309,6 +293,11 @@ where
         Worker::of(caller, &self.origin(request), request.headers())
     }
 
+    fn sender(&self, request: &Request<Incoming>) -> Sender {
+        let certificate = self.peer.certificate.as_deref();
+        Sender::of(self.origin(request), request.headers(), certificate)
+    }
+
     fn audited(
         &self,
         request: &Request<Incoming>,
@@ -356,6 +345,7 @@ where
             hub: self.hub(request).to_owned(),
             call,
             worker: self.worker(request, caller),
+            sender: self.sender(request),
         };
         let extensions = request.extensions_mut();
         extensions.insert(StreamHolder {

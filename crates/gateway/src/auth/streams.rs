@@ -3,23 +3,23 @@
 //! ```text
 //!   revoked, locked out, signed out ─► the call ends at once; its work items are offered to others
 //!   expired ─► a work stream gets no new items ─┬─► renewed: its worker has made a call with a newer token
+//!                                               ├─► its worker's result is rejected: it ends, and its items are offered to others
 //!                                               └─► none is leased any more: it ends, and the worker connects again
 //! ```
 //!
 //! A work stream must not end when its token expires, because its leases end with it: every activity that is longer than the
-//! life of a token would run again. For the same reason, its worker may still return these items with the expired credential.
-//! A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
+//! life of a token would run again. A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
 
 use std::collections::HashMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderValue};
-use longhaul_auth::{Caller, Credential, Needs, Principal};
+use http::{HeaderMap, HeaderValue, header};
+use longhaul_auth::{Caller, Needs, Principal};
 use longhaul_dispatch::WorkerStreams;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 use tonic::Status;
 
 use super::Gate;
@@ -28,6 +28,9 @@ use crate::tls::ClientCertificate;
 
 /// How often a stream with an expired token is checked for leased work items.
 const IDLE_CHECK: Duration = Duration::from_millis(200);
+
+/// Number of rejected results that a stream can fall behind before it misses some.
+const REJECTIONS_KEPT: usize = 256;
 
 /// The credential of a long call. It is an extension of the request.
 #[derive(Clone)]
@@ -43,6 +46,7 @@ pub struct LongCallCredential {
     /// Number of the call within this process.
     pub(super) call: u64,
     pub(super) worker: Option<Worker>,
+    pub(super) sender: Sender,
 }
 
 impl LongCallCredential {
@@ -73,9 +77,8 @@ impl LongCallCredential {
     pub(crate) async fn of_stream(mut self, streams: WorkerStreams) -> Status {
         let gate = self.gate.clone();
         let mut renewals = gate.renewals().watch(self.worker.clone());
-        let registration = gate.stream_owners().register(self.call);
+        let mut rejections = gate.rejections().0.subscribe();
         loop {
-            registration.set(self.worker.clone(), &self.hub, &self.caller);
             let has_expired = self.caller.has_expired(gate.now());
             streams.set_expired(self.call, has_expired);
             if has_expired && streams.leased_to(self.call) == 0 {
@@ -91,6 +94,12 @@ impl LongCallCredential {
                     newer.into_iter().for_each(|newer| self.renew(&newer));
                     Ok(())
                 }
+                rejected = rejections.recv(), if has_expired => match rejected {
+                    Ok(sender) if sender == self.sender => Err(Status::unauthenticated(
+                        "the credential has expired, so the worker cannot return its work items",
+                    )),
+                    Ok(_) | Err(_) => Ok(()),
+                },
                 () = gate.expiry(expires), if !has_expired => Ok(()),
                 () = tokio::time::sleep(IDLE_CHECK), if has_expired => Ok(()),
                 () = gate.expiry(latest), if has_expired => Err(Status::unauthenticated(
@@ -195,54 +204,42 @@ impl Renewals {
     }
 }
 
-/// The owner of each open work stream, by the number of its call.
-#[derive(Default)]
-pub(super) struct StreamOwners(Mutex<HashMap<u64, Owner>>);
-
-#[derive(PartialEq, Eq)]
-struct Owner {
-    worker: Option<Worker>,
-    hub: String,
-    credential: Credential,
+/// The process behind a call and the credential that it presents, valid or not.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Sender {
+    origin: Origin,
+    id: Option<HeaderValue>,
+    authorization: Option<HeaderValue>,
+    certificate_subject: Option<String>,
 }
 
-/// Removes a stream from [`StreamOwners`] when it is dropped.
-struct Registration<'a> {
-    owners: &'a StreamOwners,
-    call: u64,
-}
-
-impl Owner {
-    fn new(worker: Option<Worker>, hub: &str, caller: &Caller) -> Self {
+impl Sender {
+    pub(super) fn of(
+        origin: Origin,
+        headers: &HeaderMap,
+        certificate: Option<&ClientCertificate>,
+    ) -> Self {
         Self {
-            worker,
-            hub: hub.to_owned(),
-            credential: caller.credential.clone(),
+            origin,
+            id: headers.get("workerid").cloned(),
+            authorization: headers.get(header::AUTHORIZATION).cloned(),
+            certificate_subject: certificate.map(|it| it.subject.clone()),
         }
     }
 }
 
-impl StreamOwners {
-    fn register(&self, call: u64) -> Registration<'_> {
-        Registration { owners: self, call }
-    }
+/// Tells expired streams whose results were rejected. SDKs drop such a result, so its item would stay leased until the stream ends.
+pub(super) struct Rejections(broadcast::Sender<Sender>);
 
-    /// Returns whether a worker has a stream in a task hub that uses exactly the caller's credential.
-    pub(super) fn contains(&self, worker: Worker, hub: &str, caller: &Caller) -> bool {
-        let owner = Owner::new(Some(worker), hub, caller);
-        self.0.lock().values().any(|it| *it == owner)
+impl Default for Rejections {
+    fn default() -> Self {
+        Self(broadcast::Sender::new(REJECTIONS_KEPT))
     }
 }
 
-impl Registration<'_> {
-    fn set(&self, worker: Option<Worker>, hub: &str, caller: &Caller) {
-        let owner = Owner::new(worker, hub, caller);
-        self.owners.0.lock().insert(self.call, owner);
-    }
-}
-
-impl Drop for Registration<'_> {
-    fn drop(&mut self) {
-        self.owners.0.lock().remove(&self.call);
+impl Rejections {
+    pub(super) fn record(&self, sender: Sender) {
+        // It fails only if no stream is open.
+        drop(self.0.send(sender));
     }
 }

@@ -51,43 +51,44 @@ async fn an_expired_stream_gets_no_work_and_ends_when_it_has_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_expired_key_can_only_return_work_and_only_while_its_stream_is_open() {
+async fn the_work_of_an_expired_key_goes_to_others_once_its_result_is_rejected() {
     let node = Guarded::start(|_| {}).await;
-    let brief = node.key("brief", "contributor", &["*"], Some(5)).await;
-    let (worker, in_other_hub) = (
-        node.client(&brief, "a").await,
-        node.client(&brief, "b").await,
-    );
-    let mut stream = worker
+    let mut workers = Vec::new();
+    for name in ["one", "two"] {
+        let key = node.key(name, "contributor", &["*"], Some(5)).await;
+        let worker = node.client(&key, "a").await;
+        let one_at_a_time = GetWorkItemsRequest {
+            max_concurrent_orchestration_work_items: 1,
+            ..GetWorkItemsRequest::default()
+        };
+        let mut stream = worker.work_items(one_at_a_time).await.expect("allowed");
+        start_instance(&worker, name).await.expect("allowed");
+        let turn = next_turn(&mut stream).await.expect("a turn");
+        workers.push((worker, stream, turn));
+    }
+    let (worker, stream, (instance_id, completion_token)) = workers.pop().expect("two workers");
+    until(async || worker.hello().await.err()).await;
+    let answer = OrchestratorResponse {
+        instance_id,
+        completion_token,
+        ..OrchestratorResponse::default()
+    };
+    let refused = worker
+        .complete_orchestration(answer)
+        .await
+        .expect_err("expired");
+    assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+    assert_eq!(end_of(stream).await.code, Code::Unauthenticated);
+
+    let client = node.client(&node.admin, "a").await;
+    let mut valid = client
         .work_items(GetWorkItemsRequest::default())
         .await
         .expect("allowed");
-    start_instance(&worker, "one").await.expect("allowed");
-    let held = next_turn(&mut stream).await.expect("a turn");
-    until(async || worker.hello().await.err()).await;
-    let answer = || OrchestratorResponse {
-        instance_id: held.0.clone(),
-        completion_token: held.1.clone(),
-        ..OrchestratorResponse::default()
-    };
-    let mut refusals = vec![
-        start_instance(&worker, "two").await.expect_err("expired"),
-        in_other_hub
-            .complete_orchestration(answer())
-            .await
-            .expect_err("no stream"),
-    ];
-    complete_turn(&worker, held.clone()).await;
-    assert_eq!(next_turn(&mut stream).await, None, "it has no item left");
-    refusals.push(
-        worker
-            .complete_orchestration(answer())
-            .await
-            .expect_err("no stream"),
-    );
-    for refused in refusals {
-        assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
-    }
+    assert_eq!(next_turn(&mut valid).await.expect("a turn").0, "two");
+    let (_, mut other, turn) = workers.pop().expect("two workers");
+    complete_turn(&client, turn).await;
+    assert_eq!(next_turn(&mut other).await, None, "it has kept its turn");
 }
 
 #[tokio::test(flavor = "multi_thread")]
