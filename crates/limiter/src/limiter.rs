@@ -594,12 +594,14 @@ impl Limiter {
             .contended
             .iter()
             .filter_map(|it| self.states.get(it)?.next_token());
-        tokens.fold(self.checked + CHECK_INTERVAL, Instant::min)
+        let times = tokens.chain(self.coverage.deadline());
+        times.fold(self.checked + CHECK_INTERVAL, Instant::min)
     }
 
     /// Grants the permits that rates allow by now, and gives up on partitions that are silent.
     pub fn tick(&mut self, now: Instant) {
-        if now < self.checked + CHECK_INTERVAL {
+        if now < self.checked + CHECK_INTERVAL && self.coverage.deadline().is_none_or(|it| now < it)
+        {
             return self.grant(self.contended.clone(), now);
         }
         self.checked = now;

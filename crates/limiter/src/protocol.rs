@@ -217,7 +217,7 @@ pub struct Vacancy {
     pub need: Need,
     /// Number of further items that it allows, or zero for a [lookup](Vacancy::is_lookup).
     pub room: u32,
-    /// Whether the tenant has just been at its limit. Otherwise the partition has run out of its items, which is less urgent.
+    /// Whether the tenant has just been at its limit. Otherwise the partition has run out of its items.
     pub was_full: bool,
 }
 

@@ -76,7 +76,7 @@ impl Facts<'_> {
             let advice = "restart that worker, which `longhaul cluster health` names, and please report this as a bug";
             return attention(reason(kind, text).with_advice(advice));
         }
-        let explained = self.behind_older_start(wait, &waited);
+        let explained = self.among_ordered_starts(wait, &waited);
         if let Some(explained) = explained.or_else(|| self.behind_other_work(wait, &waited, &ready))
         {
             return explained;
@@ -104,8 +104,8 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns a reason if the item is one of several starts of a tenant that runs no instance, and whose starts keep their order.
-    fn behind_older_start(&self, wait: &Wait<'_>, waited: &Phrase) -> Option<Reason> {
+    /// Returns the possible reasons if the item is a start of a tenant with an instance limit that runs no instance.
+    fn among_ordered_starts(&self, wait: &Wait<'_>, waited: &Phrase) -> Option<Reason> {
         let Hold { account, .. } = wait.hold.filter(|it| it.need == Need::Start)?;
         let definition = self.queues.queues.get(&account.queue)?.effective();
         definition.limits_of(&account.tenant).instances?;
@@ -114,13 +114,15 @@ impl Facts<'_> {
             .filter(|it| it.waiting > 1 && it.instances == 0)?
             .waiting;
         let text = phrase!(
-            "{waited}. Tenant {tenant} has {waiting} items waiting, and its instances start oldest first.",
+            "{waited}, although tenant {tenant} has a free slot. Its {waiting} waiting instances start oldest first.",
             waited,
             tenant = Phrase::name(&account.tenant),
             waiting
         );
-        let advice = "check why the tenant's oldest pending instance is waiting; if this is that instance, run `longhaul cluster health`";
-        Some(reason(ReasonKind::Limited, text).with_advice(advice))
+        let advice = "check the tenant's oldest pending instance; if this is the oldest, it may be in a backlog on disk, which the server loads faster with a higher memory.waiting";
+        Some(attention(
+            reason(ReasonKind::Limited, text).with_advice(advice),
+        ))
     }
 
     /// Returns a reason if work is handed out, and the free slots are only those between two items. `waited` begins the sentence.
@@ -188,7 +190,7 @@ impl Obstacle {
             ),
             Self::Blocked(Blocked::CredentialExpired) => (
                 Concern::Attention,
-                "its credential has expired, so it only finishes the work that it has",
+                "its credential has expired, so it gets no new work",
                 "start a worker with a valid credential",
             ),
             Self::Blocked(Blocked::Unresponsive) => (

@@ -23,6 +23,12 @@ impl Coverage {
         std::mem::replace(&mut self.holds_starts, holds_starts) && !holds_starts
     }
 
+    /// Returns when the starts that wait now stop waiting.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let since = self.incomplete_since.filter(|_| self.holds_starts);
+        since.map(|it| it + WAIT_MAX)
+    }
+
     pub(super) fn holds_starts(&self) -> bool {
         self.holds_starts
     }

@@ -516,30 +516,29 @@ fn a_tenant_with_a_vacancy_gets_as_many_items_as_it_has_room_for_at_once() {
 
 #[test]
 fn a_vacancy_of_a_tenant_with_an_open_line_takes_effect_when_that_closes() {
-    for (was_full, further) in [(true, 20), (false, LINE_SIZE_MIN)] {
+    for was_full in [true, false] {
         let mut leader = with_tenants(50, 30);
         leader.note_vacancy("t40", 1);
         leader.note_room("t40", was_full, 20);
-        assert_eq!(leader.drain("t40"), 1 + further);
+        assert_eq!(leader.drain("t40"), 1 + LINE_SIZE_MIN);
     }
 }
 
 #[test]
-fn a_tenant_that_was_full_gets_an_extra_line_before_the_others() {
+fn a_tenant_that_was_full_does_not_wait_for_the_extra_lines_of_the_others() {
     let mut leader = with_tenants(50, 3);
     (20..49).for_each(|it| leader.note_room(&format!("t{it}"), false, 1));
     leader.note_vacancy("t49", 1);
-    assert_eq!(leader.first_of("t49"), None);
-    assert_eq!(leader.drain("t20"), 1);
+    assert_eq!(leader.first_of("t48"), None);
     assert_eq!(leader.drain("t49"), 1);
 }
 
 #[test]
 fn vacancies_beyond_the_extra_lines_wait_for_one_and_do_not_stop_the_lap() {
-    let mut leader = with_tenants(50, 3);
-    let tenants = Vec::from_iter((20..50).map(|it| format!("t{it}")));
+    let mut leader = with_tenants(100, 3);
+    let tenants = Vec::from_iter((20..100).map(|it| format!("t{it}")));
     tenants.iter().for_each(|it| leader.note_vacancy(it, 1));
-    assert_eq!(leader.memory.items.len(), 8 * 3 + 8);
+    assert_eq!(leader.memory.items.len(), 8 * 3 + 64);
     assert_eq!(leader.drain("t00"), 3);
     assert!(leader.first_of("t08").is_some(), "the lap has moved on");
     assert!(tenants.iter().all(|it| leader.drain(it) == 1));

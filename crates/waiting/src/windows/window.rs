@@ -4,8 +4,8 @@
 //! fill, and closes when that is used up, so that the lap can open the next one. The exception is a **blocked** class, most of whose
 //! tenants are at their own limits. There the idle lines close, and the others compete with no closed one, so they are filled again.
 //!
-//! A tenant with a **vacancy** does not wait for the lap. It gets an extra line, for as many items as its limit allows, as soon as its
-//! present line has closed.
+//! A tenant with a **vacancy** does not wait for the lap. It gets an extra line, for as many items as its limit allows. If it still has a
+//! line, whose items may already have their permits, it gets one more fill after that has closed.
 //!
 //! `class_size` is always the maximum number of the class's queued items.
 
@@ -25,13 +25,13 @@ use crate::position::{Group, Position};
 pub(super) const LINES_MAX: usize = 1_024;
 pub(super) const LINE_SIZE_MIN: usize = 8;
 
-/// Maximum number of vacancies of each urgency that wait for an extra line. The lap finds the rows of any further ones.
+/// Maximum number of vacancies of each kind that wait for an extra line. The lap finds the rows of any further ones.
 const VACANCIES_MAX: usize = 4_096;
 
 /// The room that a tenant's limits have for further items.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
-    /// Whether the tenant has just been at its limit. Otherwise it only gets one fill, after the tenants that have.
+    /// Whether the tenant has just been at its limit. Otherwise it only gets one fill.
     pub was_full: bool,
     /// Number of items.
     pub items: u32,
@@ -47,10 +47,8 @@ pub(super) struct Window {
     held: HashSet<u64>,
     /// Boxed, because most classes have one line, and a B-tree allocates room for eleven.
     lines: BTreeMap<Group, Box<Line>>,
-    /// Number of the extra lines among them. They have as much room as the others, so that neither kind can starve the other.
-    extra_lines: usize,
-    /// The groups that wait for an extra line, the urgent ones first.
-    vacancies: [VecDeque<(Group, Room)>; 2],
+    /// The extra lines among them, by [`Room::was_full`].
+    extra: [ExtraLines; 2],
     /// Number of the queued items in all lines.
     queued: usize,
     /// The lines that have unread rows and room for them.
@@ -66,15 +64,28 @@ pub(super) struct Window {
     pub(super) set_aside: SetAside,
 }
 
+/// The lines for one kind of vacancy. Each kind has room for as many items as the lap, so that none can starve another.
+#[derive(Debug, Default)]
+struct ExtraLines {
+    open: usize,
+    /// The sum of their [`Line::reserved`].
+    reserved: usize,
+    /// The groups that wait for one, each with its room.
+    waiting: VecDeque<(Group, u32)>,
+}
+
 #[derive(Debug)]
 struct Line {
     queued: BTreeSet<Position>,
     /// The rows before it are known; `None` if all are.
     cursor: Option<Position>,
     /// For an extra line: how many more items it may queue.
-    allowance: Option<u32>,
-    /// A vacancy that has to wait until this line has closed.
-    next_room: Option<Room>,
+    allowance: Option<Room>,
+    /// For an extra line: the number of items that it counts for. A line for one instance is often left waiting, because another
+    /// partition has an older one, so many of them have to fit.
+    reserved: usize,
+    /// The room of a vacancy that has to wait until this line has closed.
+    next_room: Option<u32>,
     /// Whether it has had no queued item since it was opened.
     is_new: bool,
     /// Whether it was opened since the last tick, and whether an item has left it since then.
@@ -91,8 +102,7 @@ impl Window {
             known: HashSet::default(),
             held: HashSet::default(),
             lines: BTreeMap::new(),
-            extra_lines: 0,
-            vacancies: Default::default(),
+            extra: Default::default(),
             queued: 0,
             low: BTreeSet::new(),
             lap: None,
@@ -159,7 +169,7 @@ impl Window {
 
     /// Returns the number of open lines, without the extra ones.
     fn ordinary_lines(&self) -> usize {
-        self.lines.len() - self.extra_lines
+        self.lines.len() - self.extra.iter().map(|it| it.open).sum::<usize>()
     }
 
     fn fits(&self, class_size: usize) -> bool {
@@ -203,39 +213,46 @@ impl Window {
     }
 
     fn queue_vacancy(&mut self, group: &Group, room: Room) {
-        let waiting = &mut self.vacancies[usize::from(!room.was_full)];
+        let waiting = &mut self.extra[usize::from(room.was_full)].waiting;
         if let Some(line) = self.lines.get_mut(group) {
-            line.next_room = line.next_room.max(Some(room));
+            line.next_room = Some(room.items);
         } else if waiting.len() < VACANCIES_MAX {
-            waiting.push_back((group.clone(), room));
+            waiting.push_back((group.clone(), room.items));
         }
     }
 
     /// Gives a group an extra line for one item, unless it has a line.
     pub(super) fn open_for_one(&mut self, group: &Group) {
         if !self.lines.contains_key(group) {
-            self.insert_line(group, Some(1));
+            let (was_full, items) = (true, 1);
+            self.insert_line(group, Some(Room { was_full, items }));
         }
     }
 
     pub(super) fn open_extra_lines(&mut self, class_size: usize) {
-        while self.extra_lines < self.lines_max(class_size)
-            && let Some((group, room)) = self.vacancies.iter_mut().find_map(VecDeque::pop_front)
-        {
-            if self.lines.contains_key(&group) {
-                self.queue_vacancy(&group, room);
-            } else if self.has_closed_lines() {
-                let allowance = match room.was_full {
-                    true => room.items,
-                    false => room.items.min(LINE_SIZE_MIN as u32),
-                };
-                self.insert_line(&group, Some(allowance));
+        for (was_full, items_max) in [(true, u32::MAX), (false, LINE_SIZE_MIN as u32)] {
+            let kind = usize::from(was_full);
+            while self.extra[kind].reserved / LINE_SIZE_MIN < self.lines_max(class_size)
+                && let Some((group, items)) = self.extra[kind].waiting.pop_front()
+            {
+                if self.has_closed_lines() && !self.lines.contains_key(&group) {
+                    let items = items.min(items_max);
+                    self.insert_line(&group, Some(Room { was_full, items }));
+                }
             }
         }
     }
 
-    fn insert_line(&mut self, group: &Group, allowance: Option<u32>) {
-        self.extra_lines += usize::from(allowance.is_some());
+    fn insert_line(&mut self, group: &Group, allowance: Option<Room>) {
+        let reserved = match allowance {
+            Some(room) if room.was_full => LINE_SIZE_MIN.min(room.items as usize),
+            _ => LINE_SIZE_MIN,
+        };
+        if let Some(room) = allowance {
+            let extra = &mut self.extra[usize::from(room.was_full)];
+            extra.open += 1;
+            extra.reserved += reserved;
+        }
         let cursor = self
             .has_closed_lines()
             .then(|| Position::before(group.clone()));
@@ -244,6 +261,7 @@ impl Window {
             queued: BTreeSet::new(),
             cursor,
             allowance,
+            reserved,
             next_room: None,
             is_new: true,
             is_young: true,
@@ -259,13 +277,19 @@ impl Window {
         };
         self.low.remove(group);
         match line.allowance {
-            Some(_) => self.extra_lines -= 1,
+            Some(room) => {
+                let extra = &mut self.extra[usize::from(room.was_full)];
+                extra.open -= 1;
+                extra.reserved -= line.reserved;
+            }
             None => self.is_crowded = false,
         }
         let has_rows = line.cursor.is_some() || !line.queued.is_empty();
         self.needs_lap |= has_rows;
-        if let Some(room) = line.next_room.filter(|_| has_rows) {
-            self.queue_vacancy(group, room);
+        if let Some(items) = line.next_room.filter(|_| has_rows) {
+            // The items of this line may have used the room, so it must not delay the vacancies that are certain.
+            let was_full = false;
+            self.queue_vacancy(group, Room { was_full, items });
         }
         self.queued -= line.queued.len();
         for row in &line.queued {
@@ -281,7 +305,7 @@ impl Window {
             return;
         };
         let may_fill = match line.allowance {
-            Some(items) => items > 0,
+            Some(room) => room.items > 0,
             None => line.is_new || self.is_blocked || !self.has_closed_lines(),
         };
         if may_fill && line.cursor.is_some() && line.queued.len() <= half {
@@ -325,7 +349,9 @@ impl Window {
         }
         let line = self.lines.get_mut(&row.group).expect("just made sure");
         line.is_new = false;
-        line.allowance = line.allowance.map(|it| it.saturating_sub(1));
+        if let Some(room) = &mut line.allowance {
+            room.items = room.items.saturating_sub(1);
+        }
         self.queued += usize::from(line.queued.insert(row.clone()));
     }
 
@@ -461,7 +487,9 @@ impl Window {
         loop {
             let line = &self.lines[&self.low.pop_first()?];
             let room = line_size.saturating_sub(line.queued.len());
-            let room = line.allowance.map_or(room, |it| room.min(it as usize));
+            let room = line
+                .allowance
+                .map_or(room, |it| room.min(it.items as usize));
             if let Some(cursor) = line.cursor.as_ref().filter(|_| room > 0) {
                 return Some((cursor.clone(), room));
             }

@@ -149,7 +149,7 @@ fn a_silent_partition_delays_starts_after_a_pause_only_briefly() {
     cluster.define(with_pause(&cluster, None));
     cluster.pass(ms(900), ms(10));
     assert_eq!(started(&cluster, "a"), []);
-    cluster.pass(ms(700), ms(10));
+    cluster.pass(ms(150), ms(10));
     assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
 }
 
