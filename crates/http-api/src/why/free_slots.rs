@@ -76,9 +76,8 @@ impl Facts<'_> {
             let advice = "restart that worker, which `longhaul cluster health` names, and please report this as a bug";
             return attention(reason(kind, text).with_advice(advice));
         }
-        let explained = self.among_ordered_starts(wait, &waited);
-        if let Some(explained) = explained.or_else(|| self.behind_other_work(wait, &waited, &ready))
-        {
+        let explained = self.behind_other_work(wait, &waited, &ready);
+        if let Some(explained) = explained.or_else(|| self.among_ordered_starts(wait, &waited)) {
             return explained;
         }
         let text =

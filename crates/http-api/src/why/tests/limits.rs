@@ -45,7 +45,7 @@ fn held_as(
             hub_id: 1,
             name: "payments".to_owned(),
             waiting: 1_204,
-            running: 2,
+            running: figures.running,
             ..QueueWork::default()
         }],
         limiters: held_by.map(limiter).into_iter().collect(),
