@@ -16,7 +16,7 @@ use super::ranking::{LeftoverReason, Ranking};
 use super::start_order::StartOrder;
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
-use crate::definition::{Definition, Limits};
+use crate::definition::Definition;
 use crate::hub_queues::Queue;
 use crate::protocol::{Demand, Grant, Need, Usage};
 use crate::values::Tenant;
@@ -281,23 +281,10 @@ impl QueueState {
 
     /// Treats the tenants with limits of their own as drained, because these limits may have been raised.
     pub(super) fn drain_named_tenants(&mut self, range: HashRange) {
-        for (
-            name,
-            Limits {
-                instances,
-                concurrency,
-                ..
-            },
-        ) in self
-            .queue
-            .effective()
-            .tenants
-            .iter()
-            .map(|(name, it)| (name, it.limits))
-        {
+        for (name, settings) in &self.queue.effective().tenants {
             let needs = [
-                instances.map(|_| Need::Start),
-                concurrency.map(|_| Need::Run),
+                settings.limits.instances.map(|_| Need::Start),
+                settings.limits.concurrency.map(|_| Need::Run),
             ];
             let needs = needs.into_iter().flatten();
             self.drained
