@@ -195,7 +195,7 @@ where
                     caller: caller.clone(),
                 });
                 if let Some(worker) = self.worker(&request, &caller) {
-                    gate.renewals().seen(worker, &caller);
+                    gate.renewals().seen(worker, &caller, self.sender(&request));
                 }
                 self.answer(request, rule, caller).await
             }

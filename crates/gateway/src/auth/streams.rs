@@ -91,7 +91,7 @@ impl LongCallCredential {
                 checked = self.check_after_change() => checked,
                 Ok(()) = renewals.changed() => {
                     let newer = renewals.borrow_and_update().clone();
-                    newer.into_iter().for_each(|newer| self.renew(&newer));
+                    newer.into_iter().for_each(|newer| self.renew(newer));
                     Ok(())
                 }
                 rejected = rejections.recv(), if has_expired => match rejected {
@@ -118,12 +118,12 @@ impl LongCallCredential {
     }
 
     /// Lets the stream rest on a newer credential of its worker, if that would allow the call too.
-    fn renew(&mut self, newer: &Caller) {
+    fn renew(&mut self, Renewal { caller, sender }: Renewal) {
         let ends = |caller: &Caller| caller.credential.expires.unwrap_or(u64::MAX);
-        if let Ok(newer) = self.allowed(newer)
+        if let Ok(newer) = self.allowed(&caller)
             && ends(&newer) > ends(&self.caller)
         {
-            self.caller = newer;
+            (self.caller, self.sender) = (newer, sender);
         }
     }
 
@@ -174,12 +174,16 @@ impl Worker {
 
 /// The newest credential with which each worker that has an open stream has made a call.
 #[derive(Default)]
-pub(super) struct Renewals(Mutex<HashMap<Option<Worker>, NewestCaller>>);
+pub(super) struct Renewals(Mutex<HashMap<Option<Worker>, watch::Sender<Option<Renewal>>>>);
 
-type NewestCaller = watch::Sender<Option<Arc<Caller>>>;
+#[derive(Clone)]
+struct Renewal {
+    caller: Arc<Caller>,
+    sender: Sender,
+}
 
 impl Renewals {
-    fn watch(&self, worker: Option<Worker>) -> watch::Receiver<Option<Arc<Caller>>> {
+    fn watch(&self, worker: Option<Worker>) -> watch::Receiver<Option<Renewal>> {
         let mut workers = self.0.lock();
         workers.retain(|_, newest| newest.receiver_count() > 0);
         workers
@@ -189,14 +193,15 @@ impl Renewals {
     }
 
     /// Records that a process has signed in.
-    pub(super) fn seen(&self, worker: Worker, caller: &Arc<Caller>) {
+    pub(super) fn seen(&self, worker: Worker, caller: &Arc<Caller>, sender: Sender) {
         if let Some(newest) = self.0.lock().get(&Some(worker)) {
             newest.send_if_modified(|newest| {
-                let is_later = newest
-                    .as_ref()
-                    .is_none_or(|newest| caller.credential.expires > newest.credential.expires);
+                let is_later = newest.as_ref().is_none_or(|newest| {
+                    caller.credential.expires > newest.caller.credential.expires
+                });
                 if is_later {
-                    *newest = Some(caller.clone());
+                    let caller = caller.clone();
+                    *newest = Some(Renewal { caller, sender });
                 }
                 is_later
             });
@@ -228,7 +233,8 @@ impl Sender {
     }
 }
 
-/// Tells expired streams whose results were rejected. SDKs drop such a result, so its item would stay leased until the stream ends.
+/// Tells this node's expired streams whose results it has rejected. SDKs drop such a result, so its item would stay leased until the
+/// stream ends.
 pub(super) struct Rejections(broadcast::Sender<Sender>);
 
 impl Default for Rejections {

@@ -1,12 +1,13 @@
 //! Work streams whose credential expires or is revoked.
 
 use http::{Method, StatusCode};
-use longhaul_client::Code;
+use longhaul_client::{Code, WorkItemStream};
 use longhaul_proto::sidecar::{GetWorkItemsRequest, OrchestratorResponse};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
+use super::issuer::{Issuer, claims};
 use super::{Guarded, end_of, start_instance, until};
 use crate::node::support::{complete_turn, dashboard_port, next_turn};
 
@@ -89,6 +90,65 @@ async fn the_work_of_an_expired_key_goes_to_others_once_its_result_is_rejected()
     let (_, mut other, turn) = workers.pop().expect("two workers");
     complete_turn(&client, turn).await;
     assert_eq!(next_turn(&mut other).await, None, "it has kept its turn");
+}
+
+/// A stream that holds a turn, and that was renewed with a second token. Both tokens have expired.
+struct Renewed {
+    node: Guarded,
+    stream: WorkItemStream,
+    turn: (String, String),
+}
+
+impl Renewed {
+    /// Returns it after a result with the first (0) or the second (1) token was rejected.
+    async fn after_rejecting(token: usize) -> Self {
+        let issuer = Issuer::start().await;
+        let node = Guarded::start(|config| issuer.configure(config)).await;
+        let mut clients = Vec::new();
+        for seconds in [5, 7] {
+            let mut claims = claims(&issuer.url);
+            // The claims are valid for an hour, and the server allows another minute.
+            claims["exp"] = json!(claims["exp"].as_u64().expect("a time") - 3660 + seconds);
+            clients.push(node.client(&issuer.sign(&claims), "orders").await);
+        }
+        let stream = clients[0].work_items(GetWorkItemsRequest::default());
+        let mut stream = stream.await.expect("allowed");
+        start_instance(&clients[0], "one").await.expect("allowed");
+        let turn = next_turn(&mut stream).await.expect("a turn");
+        clients[1].hello().await.expect("renews the stream");
+        until(async || clients[token].hello().await.err()).await;
+        let answer = OrchestratorResponse {
+            instance_id: turn.0.clone(),
+            completion_token: turn.1.clone(),
+            ..OrchestratorResponse::default()
+        };
+        let answered = clients[token].complete_orchestration(answer).await;
+        assert_eq!(answered.expect_err("expired").code, Code::Unauthenticated);
+        until(async || clients[1].hello().await.err()).await;
+        Self { node, stream, turn }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewed_stream_ends_when_a_result_with_its_newer_token_is_rejected() {
+    let renewed = Renewed::after_rejecting(1).await;
+    assert_eq!(end_of(renewed.stream).await.code, Code::Unauthenticated);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewed_stream_keeps_its_work_when_a_result_with_its_older_token_is_rejected() {
+    let Renewed {
+        node,
+        mut stream,
+        turn,
+    } = Renewed::after_rejecting(0).await;
+    until(async || {
+        let workers = node.as_admin(Method::GET, "/api/v1/hubs/orders/workers", Value::Null);
+        (workers.await["items"][0]["draining"] == true).then_some(())
+    })
+    .await;
+    complete_turn(&node.client(&node.admin, "orders").await, turn).await;
+    assert_eq!(next_turn(&mut stream).await, None, "it ends with OK");
 }
 
 #[tokio::test(flavor = "multi_thread")]
