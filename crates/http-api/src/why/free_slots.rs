@@ -103,20 +103,19 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns the possible reasons if the item is a start of a tenant with an instance limit that runs no instance.
+    /// Returns the possible reasons if the item is a start of a tenant whose instance limit has room.
     fn among_ordered_starts(&self, wait: &Wait<'_>, waited: &Phrase) -> Option<Reason> {
         let Hold { account, .. } = wait.hold.filter(|it| it.need == Need::Start)?;
         let definition = self.queues.queues.get(&account.queue)?.effective();
-        definition.limits_of(&account.tenant).instances?;
-        let figures = self.tenants.get(account);
-        let waiting = figures
-            .filter(|it| it.waiting > 1 && it.instances == 0)?
-            .waiting;
+        let limit = definition.limits_of(&account.tenant).instances?;
+        let figures = self.tenants.get(account)?;
+        if figures.waiting <= 1 || figures.instances >= u64::from(limit) {
+            return None;
+        }
         let text = phrase!(
-            "{waited}, although tenant {tenant} has a free slot. Its {waiting} waiting instances start oldest first.",
+            "{waited}, although tenant {tenant} has a free slot. Its instances start oldest first.",
             waited,
-            tenant = Phrase::name(&account.tenant),
-            waiting
+            tenant = Phrase::name(&account.tenant)
         );
         let advice = "check the tenant's oldest pending instance; if this is the oldest, it may be in a backlog on disk, which the server loads faster with a higher memory.waiting";
         Some(attention(

@@ -81,19 +81,24 @@ fn at_a_time(concurrency: u32) -> Limits {
 
 #[test]
 fn a_start_of_a_tenant_with_an_instance_limit_may_wait_for_an_older_one() {
-    for (instances, waiting, is_named) in
-        [(Some(1), 3, true), (Some(1), 1, false), (None, 3, false)]
-    {
+    for (limit, instances, waiting, is_named) in [
+        (Some(1), 0, 3, true),
+        (Some(2), 1, 3, true),
+        (Some(2), 2, 3, false),
+        (Some(1), 0, 1, false),
+        (None, 0, 3, false),
+    ] {
         let definition = Definition {
             tenant: Some(TenantKey::Instance),
             tenant_limits: Limits {
-                instances,
+                instances: limit,
                 ..Limits::default()
             },
             ..Definition::default()
         };
         let figures = TenantFigures {
             waiting,
+            instances,
             ..TenantFigures::default()
         };
         let reason = held_as(definition, Some(""), (Need::Start, figures));
