@@ -12,8 +12,9 @@ use crate::{Capabilities, Class, Filters, Profile, WorkKind};
 /// Number of different workers that are remembered.
 const REMEMBERED_MAX: usize = 256;
 
-/// How long work with references waits for the last worker with a payload store to return. The SDKs retry at least every 30 seconds.
-const PAYLOAD_STORE_GRACE: Duration = Duration::from_secs(60);
+/// How long work with references waits for the last worker with a payload store to return. This covers the first reconnection attempts.
+/// It is short because the worker may have left for good, and some applications pass references on without resolving them.
+const PAYLOAD_STORE_GRACE: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(super) struct Departures {

@@ -53,13 +53,13 @@ fn a_turn_with_a_reference_is_left_to_the_worker_that_can_resolve_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn any_worker_gets_such_a_turn_once_that_worker_has_been_gone_for_a_minute() {
+async fn any_worker_gets_such_a_turn_once_that_worker_has_been_gone_for_15_seconds() {
     let (mut fixture, kind) = (Fixture::new(), WorkKind::Orchestration);
     let [old, new] = [Extensions::NONE, ALL].map(|it| fixture.worker_with(it));
     fixture.create_with_and_without_reference();
     assert_eq!(fixture.claim_ids(&old, kind), ["small"]);
     drop(new);
-    tokio::time::advance(Duration::from_secs(59)).await;
+    tokio::time::advance(Duration::from_secs(14)).await;
     assert!(fixture.claim_ids(&old, kind).is_empty());
     tokio::time::advance(Duration::from_secs(1)).await;
     assert_eq!(fixture.claim_ids(&old, kind), ["large"]);
