@@ -4,7 +4,7 @@
 name: longhaul-cluster
 
 x-node: &node
-  image: longhaul:0.5.0
+  image: longhaul:0.6.0
   command: [server, --host, 0.0.0.0]
 
 x-environment: &environment

@@ -5,7 +5,7 @@ name: longhaul
 
 services:
   longhaul:
-    image: longhaul:0.5.0
+    image: longhaul:0.6.0
     # If the image does not exist, Compose builds it from this repository.
     build: ..
     # Everyone who reaches these ports can do everything, so only this machine does.

@@ -185,8 +185,10 @@ restore:
   path: ""
   # Partition count for the restored cluster. 0 keeps the backup's partition count.
   partitions: 0
-  # Keeps each restored task hub paused until you run `longhaul hub resume NAME`.
-  paused: false
+  # Runs work as soon as the cluster starts. By default, each restored task hub is paused until you run `longhaul hub resume NAME`.
+  resume: false
+  # Restores even if the bucket shows that the original cluster or a successor may still be running, as it does in a drill.
+  force: false
 
 # Runs this release as a standby that follows the backup bucket of a cluster at another site. Requires `replicaCount: 1`. The pod is
 # not ready until you promote it, so do not use `helm --wait`. See docs/operate/kubernetes-backups.md for how to promote it.

@@ -224,8 +224,8 @@ groups:
 
       - alert: LonghaulScheduleNotRunning
         expr: >-
-          sum by (cluster, namespace, service, hub) (longhaul_schedule_problems{problem=~"stopped|overdue|cannot_start"})
-          > 0
+          sum by (cluster, namespace, service, hub)
+          (longhaul_schedule_problems{problem=~"stopped|overdue|cannot_start|runs_pending"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -235,7 +235,9 @@ groups:
             the cause and the fix.
 
       - alert: LonghaulScheduleDroppingRuns
-        expr: sum by (cluster, namespace, service, hub) (longhaul_schedule_problems{problem=~"runs_skipped|runs_missed"}) > 0
+        expr: >-
+          sum by (cluster, namespace, service, hub)
+          (longhaul_schedule_problems{problem=~"runs_dropped|runs_skipped|runs_missed"}) > 0
         for: 30m
         labels: { severity: warning }
         annotations:

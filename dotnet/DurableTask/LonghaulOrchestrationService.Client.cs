@@ -59,7 +59,7 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
         }
     }
 
-    /// <summary>Sends a message. As with other services, one to a missing instance is dropped.</summary>
+    /// <summary>Sends a message. One to a missing instance is dropped, unless it is an external event, which throws.</summary>
     public async Task SendTaskOrchestrationMessageAsync(TaskMessage message)
     {
         ArgumentNullException.ThrowIfNull(message);
@@ -71,7 +71,7 @@ public sealed partial class LonghaulOrchestrationService : IOrchestrationService
                 Event = message.Event.ToWire(),
             });
         }
-        catch (RpcException error) when (error.StatusCode == StatusCode.NotFound)
+        catch (RpcException error) when (error.StatusCode == StatusCode.NotFound && message.Event is not EventRaisedEvent)
         {
             scheduler.Logger.MessageDropped(message.OrchestrationInstance.InstanceId, error.Status.Detail);
         }

@@ -165,7 +165,7 @@ def replay(rig: Rig) -> str:
     node.kill()
     size = sum(file.stat().st_size for file in rig.bucket_directory.glob("*/log/**/*") if file.is_file())
     began = time.monotonic()
-    longhaul("restore", rig.bucket.url, "--data", rig.directory / "new")
+    longhaul("restore", rig.bucket.url, "--yes", "--data", rig.directory / "new")
     replayed = REPLAYED / (time.monotonic() - began)
     return f"{replayed / served:.1f} ({replayed:,.0f} and {served:,.0f}); {size / REPLAYED:.0f} bytes in the bucket for each"
 
@@ -211,7 +211,7 @@ def promotion(rig: Rig) -> str:
 
     rig.hub(standby).worker(orchestrators=[first], **quick_reconnect())
     began = time.monotonic()
-    standby.standby("promote", "--force")
+    standby.standby("promote", "--force", "--yes")
     assert received.wait(120), standby.log_tail()
     return f"{time.monotonic() - began:.1f} s"
 
@@ -244,7 +244,7 @@ def slow_store(rig: Rig) -> str:
     store.rule = lambda *_: time.sleep(SLOW_REQUEST_S)
     store.requests.clear()
     began = time.monotonic()
-    longhaul("restore", *store.bucket.arguments, "--data", rig.directory / "new")
+    longhaul("restore", *store.bucket.arguments, "--yes", "--data", rig.directory / "new")
     assert store.requests["GET"] >= SLOW_SEGMENTS, store.requests
     return f"{SLOW_SEGMENTS / (time.monotonic() - began):,.0f}"
 

@@ -239,10 +239,11 @@ class Rig(ExitStack):
         node.wait_safe()
         return node
 
-    def restored(self, name: str, bucket: Bucket, *arguments: Any, settings: dict[str, str] | None = None) -> BackupNode:
-        """Returns a running node, without a backup of its own, that is restored from the bucket."""
+    def restored(self, name: str, bucket: Bucket, *arguments: Any, settings: dict[str, str] | None = None,
+                 paused: bool = False) -> BackupNode:
+        """Returns a running node, without a backup of its own, that is restored from the bucket. The original may still run."""
         node = self.node(name, settings)
-        node.offline("restore", *bucket.arguments, *arguments)
+        node.offline("restore", *bucket.arguments, *arguments, "--yes", *([] if paused else ["--resume"]))
         node.start()
         return node
 

@@ -37,7 +37,7 @@ def test_a_node_that_uploads_elsewhere_or_not_at_all_is_named_and_stops_the_safe
     restart_with({})
     first.wait_safe()
     assert len(rig.hub(rig.restored("new", store.bucket)).query()) == 2
-    longhaul("restore", *store.bucket.arguments, "--at", rfc3339(before), "--data", rig.directory / "before")
+    longhaul("restore", *store.bucket.arguments, "--yes", "--at", rfc3339(before), "--data", rig.directory / "before")
 
 
 def test_a_lost_segment_is_named_and_new_bases_end_its_gap(rig: Rig):
@@ -189,7 +189,7 @@ def test_a_standby_stops_all_partitions_where_the_log_of_one_breaks_off(rig: Rig
     new.spawn()
     until(lambda: "is missing" in (new.standby_status().get("error") or ""), new.standby_status)
     assert "backup renew" in new.standby_status()["error"]
-    new.standby("promote", "--force")
+    new.standby("promote", "--force", "--yes")
     new.wait_healthy()
     new.ask("hub", "create", "other")
     assert rig.hub(new).query() == rig.hub(new, "other").query() == []

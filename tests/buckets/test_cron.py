@@ -104,8 +104,9 @@ def test_every_due_time_starts_one_instance(rig: Rig):
     hubs = {node: rig.hub(node, program=program) for node in nodes}
     with ThreadPoolExecutor(4) as pool:
         first_due = dict(pool.map(lambda number: create(Api(nodes[0]), number), range(SCHEDULES)))
-    # With the default overlap policy, each due time first asks another partition about the previous run.
-    Api(nodes[0]).post("schedules?wait=30", id="serial", orchestration="report", inputText='"serial"', cron="* * * * * *")
+    # With `skip`, each due time first asks another partition about the previous run.
+    Api(nodes[0]).post("schedules?wait=30", id="serial", orchestration="report", inputText='"serial"', overlap="skip",
+                       cron="* * * * * *")
     wait_for_runs(hubs[nodes[0]], first_due)
 
     for partition in range(2):
@@ -118,7 +119,7 @@ def test_every_due_time_starts_one_instance(rig: Rig):
     for node in nodes:
         node.kill()
     restored = rig.cluster(["r1", "r2", "r3"])
-    restored[0].offline("restore", *rig.bucket.arguments, "--yes")
+    restored[0].offline("restore", *rig.bucket.arguments, "--yes", "--resume")
     # Every schedule has at least one run to catch up.
     time.sleep(PERIOD)
     start_all(restored)

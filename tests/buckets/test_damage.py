@@ -90,13 +90,13 @@ def test_damage_is_named_with_a_time_that_can_be_restored(rig: Rig, recorded: Re
     name = recorded.damaged(rig, kind, how)
     assert name in printed(longhaul("backup", "verify", rig.bucket.url, code=1))
     node = rig.node("new")
-    refusal = node.offline("restore", rig.bucket.url, code=1).stderr
+    refusal = node.offline("restore", rig.bucket.url, "--yes", code=1).stderr
     assert name in refusal
     named = re.search(f"the newest time that can be restored is ({TIME})", refusal)
     assert named, refusal
     assert seconds(named[1]) >= recorded.intact_until
 
-    node.offline("restore", rig.bucket.url, "--at", named[1])
+    node.offline("restore", rig.bucket.url, "--yes", "--at", named[1])
     instances = set(rig.hub(node.start()).query())
     assert instances >= {"in-base", "early"}
     assert "late" not in instances if kind == "log" else node.hub_names() == ["default"]
@@ -106,7 +106,7 @@ def test_damage_is_named_with_a_time_that_can_be_restored(rig: Rig, recorded: Re
 @pytest.mark.parametrize("kind", ["rows", "manifest", "cluster"])
 def test_damage_that_leaves_no_time_is_named(rig: Rig, recorded: Recorded, kind: str, how: str):
     name = recorded.damaged(rig, kind, how)
-    for command in (["backup", "verify", rig.bucket.url], ["restore", rig.bucket.url, "--data", rig.directory / "new"]):
+    for command in (["backup", "verify", rig.bucket.url], ["restore", rig.bucket.url, "--yes", "--data", rig.directory / "new"]):
         refusal = printed(longhaul(*command, code=1))
         assert name in refusal
         assert not re.search(f"can be restored is {TIME}", refusal)
@@ -144,7 +144,7 @@ def test_old_bases_are_deleted_and_a_kept_one_stands_in_for_a_damaged_one(rig: R
     damage(cluster / name, "flip")
     assert str(name) in printed(longhaul("backup", "verify", rig.bucket.url, code=1))
     restored = rig.node("new", {"cluster.partitions": "1"})
-    assert str(name) in restored.offline("restore", rig.bucket.url).stderr
+    assert str(name) in restored.offline("restore", rig.bucket.url, "--yes").stderr
     assert sorted(rig.hub(restored.start()).query()) == ["000", "010", "050", "090", "130"]
 
 
@@ -186,7 +186,7 @@ def test_a_store_that_is_down_for_longer_than_the_log_lasts_leaves_a_gap(rig: Ri
 
     (_, gap_from), (gap_to, _) = rig.bucket.windows()
     assert before <= gap_from < inside < gap_to
-    longhaul("restore", rig.bucket.url, "--at", rfc3339(inside), "--data", rig.directory / "inside", code=1)
+    longhaul("restore", rig.bucket.url, "--yes", "--at", rfc3339(inside), "--data", rig.directory / "inside", code=1)
     assert rig.hub(rig.restored("before", rig.bucket, "--at", rfc3339(before))).query() == started[:1]
     assert sorted(rig.hub(rig.restored("after", rig.bucket)).query()) == sorted(started)
 

@@ -101,7 +101,7 @@ def test_a_task_hub_keeps_the_settings_of_its_time_through_an_outage_and_a_resta
     store.rule = lambda *_: None
     node.wait_safe()
     assert "stocktaking" in rig.restored("new", store.bucket, "--at", rfc3339(paused_at)).ask("hub", "get", "orders").stdout
-    paused_again = rig.node("paused").offline("restore", *store.bucket.arguments, "--at", rfc3339(paused_at), "--paused")
+    paused_again = rig.node("paused").offline("restore", *store.bucket.arguments, "--at", rfc3339(paused_at), "--yes")
     assert "stocktaking" in paused_again.stderr
 
 

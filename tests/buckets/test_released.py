@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from rig import Rig, longhaul
-from support import release_backlog, release_keys
+from support import release_backlog, release_keys, release_logs
 from support.release_program import program
 from support.stored import stored_by
 
@@ -36,3 +36,9 @@ def test_a_bucket_of_a_released_version_is_restored_and_goes_on(rig: Rig, archiv
     release_backlog.check(node, described["backlog"])
     node.require_keys()
     release_keys.check(node, described["keys"])
+
+
+@pytest.mark.parametrize("recording", release_logs.recordings("bucket-log"), ids=release_logs.name_of)
+def test_the_log_in_a_bucket_of_a_released_version_is_replayed_with_the_same_result(rig: Rig, recording: Path):
+    description = release_logs.unpack(recording, rig.directory)
+    release_logs.check(rig.restored("restored", rig.bucket, settings=KEEP_INSTANCES), description)

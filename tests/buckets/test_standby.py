@@ -77,7 +77,7 @@ def test_a_forced_promotion_names_the_loss_and_the_old_site_seals_itself(rig: Ri
     new = rig.standby("west", rig.bucket)
     old.kill()
     killed_at = mark()
-    lost_after = re.search(TIME, printed(new.standby("promote", "--force")))
+    lost_after = re.search(TIME, printed(new.standby("promote", "--force", "--yes")))
     assert lost_after and int(kept_at) <= seconds(lost_after[0]) <= killed_at
     new.wait_healthy()
     rig.hub(new).start("any", instance_id="later")
@@ -104,7 +104,7 @@ def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_la
     away = directory.rename(directory.with_name("away"))
     # Nothing can be read or written below a file.
     directory.touch()
-    assert "promoted.json could not be written" in new.standby("promote", "--force").stderr
+    assert "promoted.json could not be written" in new.standby("promote", "--force", "--yes").stderr
     new.wait_finding("backup-failing")
     new.wait_finding("promotion-unrecorded")
     assert rig.hub(new).state("kept")
@@ -118,7 +118,7 @@ def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_la
     until(lambda: "promotion-unrecorded" not in new.findings(), "the end of the finding")
     until(lambda: "has taken over" in (other.standby_status()["error"] or ""), "an error of the other standby")
     assert "has taken over" in other.standby("promote", code=1).stderr
-    assert "nothing is lost" not in printed(other.standby("promote", "--force"))
+    assert "nothing is lost" not in printed(other.standby("promote", "--force", "--yes"))
 
 
 def test_a_restarted_standby_adopts_the_format_of_its_upgraded_cluster(rig: Rig):

@@ -72,7 +72,7 @@ def test_an_earlier_time_has_its_task_hubs_and_the_newest_keys(rig: Rig, history
 
 
 def test_a_deleted_task_hub_stays_deleted_also_with_other_partitions(rig: Rig, history: History):
-    at = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(history.times["whole second"]))
+    at = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(history.times["whole second"]))
     node = rig.restored("new", history.bucket, "--at", at, "--partitions", 2, settings={"cluster.partitions": "2"})
     assert node.partition_count() == 2
     assert node.hub_names() == ["billing", "default"]
@@ -82,14 +82,14 @@ def test_a_deleted_task_hub_stays_deleted_also_with_other_partitions(rig: Rig, h
 
 
 def test_a_paused_restore_hands_out_no_work_until_it_is_resumed(rig: Rig, history: History):
-    node = rig.restored("new", history.bucket, "--paused")
+    node = rig.restored("new", history.bucket, paused=True)
     hub = rig.hub(node, program=program)
 
     def workers() -> Any:
         return json.loads(node.get("/api/v1/hubs/default")[1])["workers"]
 
     for name in ("default", "billing"):
-        assert "restored with --paused" in node.ask("hub", "get", name).stdout
+        assert "restored from a backup" in node.ask("hub", "get", name).stdout
     until(workers, "a connected worker")
     assert {hub.status(instance) for instance in EARLY} == {raw.PENDING}
     node.ask("hub", "resume", "default")
@@ -99,6 +99,6 @@ def test_a_paused_restore_hands_out_no_work_until_it_is_resumed(rig: Rig, histor
 def test_a_time_outside_the_backup_is_refused(rig: Rig, history: History):
     ((oldest, newest),) = history.bucket.windows()
     for at in (oldest - 3600, newest + 1):
-        longhaul("restore", history.bucket.url, "--at", rfc3339(at), "--data", rig.directory / "new", code=1)
+        longhaul("restore", history.bucket.url, "--yes", "--at", rfc3339(at), "--data", rig.directory / "new", code=1)
     for at in (oldest, newest):
         longhaul("backup", "verify", history.bucket.url, "--at", rfc3339(at))

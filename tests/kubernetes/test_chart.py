@@ -50,6 +50,7 @@ REFUSED = {
     "backup.credentials=/etc/s3.env": "/backup/credentials",
     "backup.credentials=platform,backup.existingSecret=bucket": "both name a source of credentials",
     "restore.url=s3://acme/longhaul,restore.at=yesterday": "/restore/at",
+    "restore.url=s3://acme/longhaul,restore.at=2026-12-25T09:14:00": "restore.at has no time zone",
     "restore.url=s3://acme/longhaul,restore.claimName=backups": "both name a backup",
     "restore.claimName=backups,restore.at=2026-12-25T09:14:00Z": "need restore.url",
     "standby.enabled=true,standby.url=s3://acme/longhaul": "set replicaCount=1",
@@ -278,9 +279,9 @@ def test_nodes_reach_the_bucket_with_the_identity_of_their_account():
 
 @pytest.mark.parametrize(("restore", "arguments"), [
     ({"url": BUCKET}, [BUCKET, "--if-new"]),
-    ({"url": BUCKET, "at": "2026-12-25 09:14:00", "cluster": "0123", "paused": True, "partitions": 64},
-     [BUCKET, "--if-new", "--partitions=64", "--at=2026-12-25 09:14:00", "--cluster=0123", "--paused"]),
-    ({"claimName": "backups", "path": "monday", "paused": True}, ["/backups/monday", "--if-new", "--paused"]),
+    ({"url": BUCKET, "at": "2026-12-25 09:14:00 UTC", "cluster": "0123", "force": True, "partitions": 64},
+     [BUCKET, "--if-new", "--partitions=64", "--at=2026-12-25 09:14:00 UTC", "--cluster=0123", "--yes"]),
+    ({"claimName": "backups", "path": "monday", "resume": True}, ["/backups/monday", "--if-new", "--resume"]),
 ])
 def test_a_new_cluster_is_restored_from_a_bucket_or_a_claim(restore: dict[str, Any], arguments: list[str]):
     pod = node_pod(render(restore=restore))["spec"]
@@ -290,11 +291,11 @@ def test_a_new_cluster_is_restored_from_a_bucket_or_a_claim(restore: dict[str, A
         assert ("backups" in [it["name"] for it in volumes]) == ("claimName" in restore)
 
 
-@pytest.mark.parametrize(("zone", "warns"), [("", True), (" UTC", False), ("-05:00", False)])
-def test_a_time_to_restore_without_a_zone_gets_a_warning(zone: str, warns: bool):
-    values = json.dumps({"restore": {"url": BUCKET, "at": f"2026-12-25 09:14:00.120{zone}"}})
+@pytest.mark.parametrize("resume", [False, True])
+def test_the_notes_say_that_a_restore_starts_paused(resume: bool):
+    values = json.dumps({"restore": {"url": BUCKET, "at": "2026-12-25 09:14:00.120-05:00", "resume": resume}})
     printed = run("helm", "install", "longhaul", str(CHART), "--dry-run=client", "--values=-", given=values)
-    assert ("restore.at has no zone" in printed) == warns
+    assert ("longhaul hub resume NAME" in printed) != resume
 
 
 def test_a_restore_ends_with_its_url():

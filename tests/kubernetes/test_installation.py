@@ -117,6 +117,7 @@ def test_a_backup_becomes_a_new_cluster(release: Release):
     backup, = (it for it in Path(volume["spec"]["local"]["path"]).iterdir() if it.is_dir())
     assert {it.stat().st_mode & 0o077 for it in (backup, *backup.rglob("*"))} == {0}
     follow("Back up and restore", 2)
+    follow("Back up and restore", 4)
     with Load(restored, "grow"):
         follow("Back up and restore", 3)
         restored.wait_for_pods(3)

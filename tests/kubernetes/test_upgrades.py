@@ -42,7 +42,8 @@ def as_released(stateful_set: dict[str, Any], version: str) -> dict[str, Any]:
     return changed
 
 
-@pytest.mark.parametrize("version", EARLIER_VERSIONS)
+# This test is slow, and the Python scenarios upgrade the clusters of all releases.
+@pytest.mark.parametrize("version", EARLIER_VERSIONS[-2:])
 def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str, version: str):
     release = Release(f"longhaul-{version.replace('.', '')}", namespace, open=True)
     # As for installations without Helm.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes the data directories and a bucket of a version that is about to be released, and the list of everything that
 # programs can use of it. The tests of all later versions read them.
-#   LONGHAUL_BIN=target/release/longhaul tests/releases/write.sh 0.4.0
+#   LONGHAUL_BIN=target/release/longhaul tests/releases/write.sh 0.5.0
 set -euo pipefail
 tests="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 version="${1:?which version?}"
@@ -14,7 +14,7 @@ trap 'rm -rf "$neutral"' EXIT
 mkdir -p "$neutral/tests/sdk" "$neutral/tests/releases"
 cp --recursive "$tests/sdk/python" "$neutral/tests/sdk"
 cp --recursive "$tests/buckets" "$neutral/tests"
-cp "$tests/releases/write_bucket.py" "$neutral/tests/releases"
+cp "$tests"/releases/*.py "$neutral/tests/releases"
 cp "$LONGHAUL_BIN" "$neutral/longhaul"
 python="$(LONGHAUL_CACHE="$neutral/cache" "$tests/sdk/python/venv.sh")"
 record() {
@@ -23,6 +23,7 @@ record() {
 }
 record -m support.release_data "releases/$version"
 record releases/write_bucket.py "$version"
+record releases/write_logs.py "$version"
 cp --recursive "$neutral/tests/releases/$version" "$neutral/tests/releases/buckets" "$tests/releases"
 
 cd "$tests/.."

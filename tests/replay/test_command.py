@@ -104,13 +104,13 @@ def test_nothing_runs_and_no_call_is_forwarded(stage: Stage, tmp_path: Path):
 
 @pytest.mark.parametrize(("steps", "code"), [("act:Reserve act:Audit", 10), ("act:Reserve:2 event:go act:Ship", 0)])
 def test_strict_refuses_warnings_but_not_notes(stage: Stage, steps: str, code: int):
-    assert report(code, stage.endpoint, "--strict", program=PYTHON, plan={"Order": steps})["items"]
+    assert report(code, stage.endpoint, "--strict", "--allow-changed-input", program=PYTHON, plan={"Order": steps})["items"]
 
 
 @pytest.mark.parametrize(("steps", "code"), [
     (OLD["Order"], 0), ("act:Reserve:2 event:go act:Ship", 10), ("act:Reserve event:go act:Ship:2", 10)])
-def test_an_option_refuses_changed_inputs(stage: Stage, steps: str, code: int):
-    checked = report(code, stage.endpoint, "--fail-on-changed-input", program=PYTHON, plan={"Order": steps})
+def test_a_changed_input_fails_the_build(stage: Stage, steps: str, code: int):
+    checked = report(code, stage.endpoint, program=PYTHON, plan={"Order": steps})
     assert checked["verdict"] == ("failed" if code else "passed")
 
 

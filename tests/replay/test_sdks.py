@@ -128,7 +128,8 @@ class EverySdk:
     ])
     def test_completed_instances_show_what_follows_the_wait(self, filled: Filled, last: str, found: list):
         plan = {"same": ORDER.replace("act:Ship", last)}
-        assert kinds(report(0, filled.stage.endpoint, "-q", "name:same", program=filled.program, plan=plan)) == found
+        options = filled.stage.endpoint, "-q", "name:same", "--allow-changed-input"
+        assert kinds(report(0, *options, program=filled.program, plan=plan)) == found
 
     def test_swapped_results_are_an_error(self, filled: Filled, tmp_path: Path):
         events = filled.stage.export("inputs_swapped")

@@ -24,6 +24,11 @@ use crate::{
 /// All releases, the newest first.
 const RELEASES: &[Release] = &[
     Release {
+        version: "0.5.0",
+        commit: "dd2dedfb",
+        rocksdb: RocksDb::BuiltByCargo,
+    },
+    Release {
         version: "0.4.0",
         commit: "53d1c635",
         rocksdb: RocksDb::BuiltByCargo,

@@ -2,9 +2,11 @@
 //! acknowledged.
 
 mod calls;
+mod export;
 mod management;
 mod queries;
 mod reads;
+mod schedules;
 mod signals;
 
 use longhaul_engine::{InstanceKey, Status};
@@ -21,6 +23,7 @@ use crate::script_progress::{Progress, Stories};
 use crate::trace_event::{Answer, Request, TraceEvent};
 use crate::world::{HUB, World};
 
+pub(crate) use export::{Export, check_export};
 pub(crate) use management::age;
 pub(crate) use queries::list;
 pub(crate) use reads::{look, look_at_entity};
@@ -106,12 +109,17 @@ impl Client {
                 self.wipe(rounds, &mut progress).await;
                 return self.done(&mut progress);
             }
+            ClientOp::Schedule { input, overlap } => {
+                self.schedule(&input, overlap).await;
+                return self.done(&mut progress);
+            }
             ClientOp::Query { times } => {
                 self.query(times, &mut progress).await;
                 return self.done(&mut progress);
             }
         }
         self.await_end().await;
+        export::resume(&self.world, &self.frontend).await;
         self.done(&mut progress);
     }
 
@@ -160,7 +168,7 @@ impl Client {
                 Answer::Done => progress.started = true,
                 Answer::NotDone | Answer::Unknown => self.pause(1, 300).await,
                 // The invariants judge this response.
-                Answer::Exists | Answer::NotFound => self.pause(100, 1_000).await,
+                Answer::Exists | Answer::NotFound | Answer::Ended => self.pause(100, 1_000).await,
             }
             self.save(progress);
         }
@@ -280,7 +288,9 @@ impl Client {
 
     async fn until_done(&mut self, request: Request, progress: &mut Progress) {
         while !progress.closed {
-            progress.closed = self.call(request.clone()).await == Answer::Done;
+            // An attempt without a response may have ended the instance.
+            let answer = self.call(request.clone()).await;
+            progress.closed = matches!(answer, Answer::Done | Answer::Ended);
             self.save(progress);
             if !progress.closed {
                 self.pause(50, 500).await;

@@ -164,6 +164,7 @@ impl Boot {
         let mut data = data.map_err(|error| error.to_string())?;
         let setup = NodeSetup {
             config: &config,
+            sets_retention: true,
             machine: &machine,
             components,
             readiness: &Readiness::default(),

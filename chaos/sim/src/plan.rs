@@ -175,6 +175,13 @@ pub enum ClientOp {
         /// Number of purges.
         rounds: u64,
     },
+    /// Creates a cron schedule that is due every second, and checks its runs once it has ended.
+    Schedule {
+        /// Input of the runs.
+        input: String,
+        /// Its overlap policy.
+        overlap: longhaul_cron::Overlap,
+    },
     /// Lists instances and entities.
     Query {
         /// Number of queries.
@@ -220,6 +227,7 @@ impl ClientScript {
             ClientOp::Tell { .. }
                 | ClientOp::Signal { .. }
                 | ClientOp::Wipe { .. }
+                | ClientOp::Schedule { .. }
                 | ClientOp::Query { .. }
         )
     }

@@ -70,8 +70,14 @@ pub enum Sabotage {
     HastySignal,
     /// A critical section locks its first entity only.
     LooseLock,
+    /// Cron schedules let their runs overlap, regardless of their policy.
+    IgnoredOverlapPolicy,
+    /// Cron schedules skip the runs that they should queue.
+    SkippedInsteadOfQueued,
     /// A query leaves out a row between two pages.
     SkippedRow,
+    /// An export resumes after the newest instance that any partition has returned.
+    ExportIgnoresHorizons,
     /// Retention deletes what it should keep.
     HastyRetention,
     /// A completion is accepted for another lease of the same instance than its own.

@@ -376,6 +376,7 @@ impl Life {
         let _ = timeout(TIMEOUT, rested).await;
         self.look_at_everything(&node).await;
         self.world.note(rest(&node));
+        clients::check_export(&self.world, &node.frontend).await;
         clients::list(&self.world, &node.frontend).await;
         clients::age(&self.world, &node.frontend.router).await;
         clients::list(&self.world, &node.frontend).await;

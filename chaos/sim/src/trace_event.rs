@@ -557,6 +557,8 @@ pub enum Answer {
     NotFound,
     /// The instance exists already.
     Exists,
+    /// The instance has ended, so it takes no events.
+    Ended,
     /// It was not applied, for certain.
     NotDone,
     /// It is not known whether it was applied.
@@ -607,6 +609,8 @@ pub struct Found {
     pub at: Timestamp,
     /// When an instance ended.
     pub ended: Option<Timestamp>,
+    /// The ID of an instance's parent.
+    pub parent: Option<String>,
     /// An instance's view.
     pub view: Option<View>,
     /// An entity's state.

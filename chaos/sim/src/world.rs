@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::clients::Export;
 use crate::clock::SimClock;
 use crate::disk::{Disk, STALLED_MILLIS};
 use crate::invariants::{self, Invariant};
@@ -45,6 +46,7 @@ struct Inner {
     /// Whether there are no more faults.
     healed: AtomicBool,
     deliveries: Deliveries,
+    export: Mutex<Export>,
     reigns: Mutex<BTreeMap<PartitionId, LeaderTerm>>,
 }
 
@@ -138,6 +140,7 @@ impl World {
             numbers: AtomicU64::new(0),
             healed: AtomicBool::new(false),
             deliveries: Deliveries::default(),
+            export: Mutex::default(),
             reigns: Mutex::default(),
         }))
     }
@@ -197,6 +200,10 @@ impl World {
     /// Returns the work items that were handed out.
     pub(crate) fn deliveries(&self) -> &Deliveries {
         &self.0.deliveries
+    }
+
+    pub(crate) fn export(&self) -> &Mutex<Export> {
+        &self.0.export
     }
 
     /// Returns the latest time that any node can have reached by its clock.

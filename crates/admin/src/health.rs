@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::{finding, set_what, what};
+use longhaul_node::findings::{FindingKind, finding, set_what, what};
 use longhaul_proto::admin::v1 as wire;
 use wire::{MovePhase, NodeState, Severity};
 
@@ -108,7 +108,7 @@ impl Observed<'_> {
         self.cluster.maybe_old.then(|| {
             finding(
                 Severity::Critical,
-                "no-majority",
+                FindingKind::NoMajority,
                 "the meta group has no majority: the cluster's members and task hubs cannot be changed, and this \
                  report may be out of date",
                 Phrase::from("start the nodes that are down, or repair the network between them; if their data is lost, ") + WAYS_OUT,
@@ -138,7 +138,7 @@ impl Observed<'_> {
             lost.map(|(partitions, are)| {
                 finding(
                     Severity::Critical,
-                    "partition-lost",
+                    FindingKind::PartitionLost,
                     phrase!(
                         "{partitions} {are} lost: a majority of the replicas has lost its data, and calls to its \
                          instances fail with DATA_LOSS",
@@ -151,7 +151,7 @@ impl Observed<'_> {
             without_majority.map(|(partitions, are)| {
                 finding(
                     Severity::Critical,
-                    "partition-without-majority",
+                    FindingKind::PartitionWithoutMajority,
                     phrase!(
                         "{partitions} {are} without a majority of the replicas: calls to its instances wait or fail",
                         partitions,
@@ -167,7 +167,7 @@ impl Observed<'_> {
             leaderless.map(|(partitions, are)| {
                 finding(
                     Severity::Critical,
-                    "partition-without-leader",
+                    FindingKind::PartitionWithoutLeader,
                     phrase!(
                         "{partitions} {are} without a known leader: calls to its instances wait or fail",
                         partitions,
@@ -179,7 +179,7 @@ impl Observed<'_> {
             at_risk.map(|(partitions, are)| {
                 finding(
                     Severity::Warning,
-                    "replica-down",
+                    FindingKind::ReplicaDown,
                     phrase!(
                         "{partitions} {are} served, but with a replica on a node that is down",
                         partitions,
@@ -191,7 +191,7 @@ impl Observed<'_> {
             lacking.map(|(partitions, are)| {
                 finding(
                     Severity::Warning,
-                    "under-replicated",
+                    FindingKind::UnderReplicated,
                     phrase!(
                         "{partitions} {are} served, but with fewer replicas than configured",
                         partitions,
@@ -265,7 +265,7 @@ impl Observed<'_> {
                 name,
                 time = Phrase::value(humantime::format_duration(since)),
             );
-            finding(Severity::Warning, "node-down", what, advice)
+            finding(Severity::Warning, FindingKind::NodeDown, what, advice)
         })
     }
 
@@ -298,7 +298,7 @@ impl Observed<'_> {
             };
             Some(finding(
                 Severity::Warning,
-                "move-stuck",
+                FindingKind::MoveStuck,
                 phrase!(
                     "{doing} of partition {id} waits for {waits_for}",
                     doing,
@@ -324,7 +324,7 @@ impl Observed<'_> {
                 let mebibytes = message.disk_free_bytes >> 20;
                 Some(finding(
                     severity,
-                    "disk-nearly-full",
+                    FindingKind::DiskNearlyFull,
                     phrase!(
                         "the disk of {node} has {free}% ({mebibytes} MiB) left",
                         node = self.name(*node),
@@ -348,7 +348,7 @@ impl Observed<'_> {
             (apart > CLOCKS_APART).then(|| {
                 finding(
                     Severity::Warning,
-                    "clocks-apart",
+                    FindingKind::ClocksApart,
                     phrase!(
                         "the clock of {node} is {apart} {way} that of {caller}",
                         node = self.name(*node),
@@ -376,7 +376,7 @@ impl Observed<'_> {
                 .map(|(release, nodes)| Phrase::name(release) + " on " + Phrase::join(nodes, ", "));
             finding(
                 Severity::Note,
-                "several-releases",
+                FindingKind::SeveralReleases,
                 Phrase::from("nodes run several releases: ") + Phrase::join(releases, "; "),
                 "finish the upgrade",
             )
@@ -390,7 +390,7 @@ impl Observed<'_> {
         (1 < count && count < wanted).then(|| {
             finding(
                 Severity::Note,
-                "few-nodes",
+                FindingKind::FewNodes,
                 phrase!(
                     "{count} nodes cannot hold {wanted} replicas of each partition",
                     count,
@@ -409,7 +409,7 @@ impl Observed<'_> {
             let name = Phrase::name(&node.name);
             finding(
                 Severity::Note,
-                "node-drained",
+                FindingKind::NodeDrained,
                 phrase!("{name} is drained and leads no partitions", name),
                 phrase!(
                     "after its maintenance, run `longhaul node resume {name}`",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::data_dir::hex;
-use longhaul_node::findings::{finding, set_advice};
+use longhaul_node::findings::{FindingKind, finding, set_advice};
 use longhaul_node::strangers::Stranger;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
@@ -72,7 +72,12 @@ fn second_cluster(
     );
     let advice = "after a recovery or a restore, both may run the same orchestrations: stop the nodes of the old cluster now, and \
                   empty their data directories";
-    Some(finding(Severity::Critical, "second-cluster", what, advice))
+    Some(finding(
+        Severity::Critical,
+        FindingKind::SecondCluster,
+        what,
+        advice,
+    ))
 }
 
 fn lost(cluster: &wire::Cluster, strangers: &BTreeMap<NodeId, Stranger>) -> Option<wire::Finding> {
@@ -96,7 +101,7 @@ fn lost(cluster: &wire::Cluster, strangers: &BTreeMap<NodeId, Stranger>) -> Opti
             names,
         );
         let advice = Phrase::from("if the old directories still exist, start them with those; otherwise ") + WAYS_OUT;
-        finding(Severity::Critical, "majority-lost", what, advice)
+        finding(Severity::Critical, FindingKind::MajorityLost, what, advice)
     })
 }
 
@@ -119,7 +124,12 @@ mod tests {
             }),
             ..wire::Cluster::default()
         };
-        let mut findings = vec![finding(Severity::Critical, "no-majority", "", "start them")];
+        let mut findings = vec![finding(
+            Severity::Critical,
+            FindingKind::NoMajority,
+            "",
+            "start them",
+        )];
         let strangers = strangers.iter().map(|(id, it)| (NodeId(*id), *it));
         explain(&mut findings, &cluster, &strangers.collect());
         findings

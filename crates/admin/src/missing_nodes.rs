@@ -3,6 +3,7 @@
 use longhaul_cluster::catalog::Catalog;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::findings;
+use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
 /// Returns the names of the missing nodes. None are missing once the cluster has as many members as the list has names, because
@@ -35,7 +36,7 @@ pub(super) fn finding(first_nodes: &[String], catalog: &Catalog) -> Option<Findi
         .unwrap_or(0);
     Some(findings::finding(
         Severity::Warning,
-        "node-missing",
+        FindingKind::NodeMissing,
         phrase!(
             "{names} of cluster.peers {have} never joined the cluster; partitions have {copies} of {wanted} replicas",
             names = Phrase::list(names.into_iter().map(Phrase::name)),

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{ScheduleProblem, ScheduleProblemKind, phrase};
-use longhaul_node::findings::{finding, set_what, what};
+use longhaul_node::findings::{FindingKind, finding, set_what, what};
 use longhaul_node::gauges::MetricLabels;
 use longhaul_partition::{Clock, Partition, ReadError};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_routing::Router;
 use longhaul_telemetry::hub_metrics;
-use longhaul_types::{HubId, PartitionId};
+use longhaul_types::{HubId, InstanceId, PartitionId};
 use longhaul_work_reports::format;
-use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Stored};
+use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Runs, Stored};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -41,26 +41,18 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 const PROBLEMS: &str = "longhaul_schedule_problems";
 
-/// The reported problems, with their names in metrics and their severities. A skipped or missed run is no fault of the cluster
-/// and may be intended, so it must not fail a health check.
-const REPORTED: [(ScheduleProblemKind, &str, Severity); 5] = [
-    (ScheduleProblemKind::Stopped, "stopped", Severity::Warning),
-    (ScheduleProblemKind::Overdue, "overdue", Severity::Warning),
-    (
-        ScheduleProblemKind::CannotStart,
-        "cannot_start",
-        Severity::Warning,
-    ),
-    (
-        ScheduleProblemKind::RunsSkipped,
-        "runs_skipped",
-        Severity::Note,
-    ),
-    (
-        ScheduleProblemKind::RunsMissed,
-        "runs_missed",
-        Severity::Note,
-    ),
+/// The reported problems, with their names in metrics, their findings and their severities. Skipped, missed and late runs are notes,
+/// because the schedule's policy allows them.
+#[rustfmt::skip]
+const REPORTED: [(ScheduleProblemKind, &str, FindingKind, Severity); 8] = [
+    (ScheduleProblemKind::Stopped, "stopped", FindingKind::ScheduleStopped, Severity::Warning),
+    (ScheduleProblemKind::Overdue, "overdue", FindingKind::ScheduleOverdue, Severity::Warning),
+    (ScheduleProblemKind::CannotStart, "cannot_start", FindingKind::ScheduleCannotStart, Severity::Warning),
+    (ScheduleProblemKind::RunsPending, "runs_pending", FindingKind::ScheduleRunsPending, Severity::Warning),
+    (ScheduleProblemKind::RunsDropped, "runs_dropped", FindingKind::ScheduleRunsDropped, Severity::Warning),
+    (ScheduleProblemKind::RunsLate, "runs_late", FindingKind::ScheduleRunsLate, Severity::Note),
+    (ScheduleProblemKind::RunsSkipped, "runs_skipped", FindingKind::ScheduleRunsSkipped, Severity::Note),
+    (ScheduleProblemKind::RunsMissed, "runs_missed", FindingKind::ScheduleRunsMissed, Severity::Note),
 ];
 
 /// The result of this node's last checks. Cheap to clone.
@@ -200,12 +192,13 @@ impl Monitor {
             next_due: it.record.scheduled_start,
             failures: &it.record.failures,
         });
-        let run = match check.needed_run().filter(|_| !checked.skips_runs) {
-            Some(id) => self.read_run(&InstanceKey::new(hub, id), checked).await,
-            None => None,
+        let needed = check.needed_runs();
+        let runs = Runs {
+            blocker: self.read_run(hub, needed.blocker, checked).await,
+            sample: self.read_run(hub, needed.sample, checked).await,
         };
         checked.hubs.insert(hub);
-        for problem in check.problems(mailbox, run.as_ref()) {
+        for problem in check.problems(mailbox, &runs) {
             checked
                 .problems
                 .entry((hub, problem.kind))
@@ -215,7 +208,13 @@ impl Monitor {
         Ok(())
     }
 
-    async fn read_run(&self, key: &InstanceKey, checked: &mut Checked) -> Option<InstanceView> {
+    async fn read_run(
+        &self,
+        hub: HubId,
+        id: Option<InstanceId>,
+        checked: &mut Checked,
+    ) -> Option<InstanceView> {
+        let key = &InstanceKey::new(hub, id.filter(|_| !checked.skips_runs)?);
         checked.rest += REST_PER_READ;
         let client = self.router.client(key);
         let read = tokio::time::timeout(LOOKUP_TIMEOUT, client.view(key)).await;
@@ -228,7 +227,7 @@ impl Monitor {
         let labels = self.labels.lock();
         for (hub, name) in labels.hubs().iter().filter(|(hub, _)| hubs.contains(hub)) {
             hub_metrics::record(name.as_str(), || {
-                for (kind, label, _) in REPORTED {
+                for (kind, label, ..) in REPORTED {
                     let found = checked
                         .values()
                         .filter_map(|it| it.problems.get(&(*hub, kind)));
@@ -246,13 +245,12 @@ fn findings(
 ) -> Vec<wire::ScheduleFinding> {
     let problems = checked.values().flat_map(|it| &it.problems);
     let findings = problems.filter_map(|((hub, kind), (problem, count))| {
-        let (_, name, severity) = REPORTED.iter().find(|it| it.0 == *kind)?;
-        let kind = format!("schedule-{}", name.replace('_', "-"));
+        let (_, _, kind, severity) = REPORTED.iter().find(|it| it.0 == *kind)?;
         let example = wire::Finding {
             hub: hubs.get(hub)?.clone(),
             ..finding(
                 *severity,
-                &kind,
+                *kind,
                 problem.what_parts.clone(),
                 problem.advice_parts.clone(),
             )
@@ -320,7 +318,13 @@ mod tests {
                 wire::ScheduleFinding {
                     example: Some(wire::Finding {
                         hub: (*hub).to_owned(),
-                        ..finding(Severity::Warning, kind, *kind, "fix it")
+                        kind: (*kind).to_owned(),
+                        ..finding(
+                            Severity::Warning,
+                            FindingKind::ScheduleOverdue,
+                            *kind,
+                            "fix it",
+                        )
                     }),
                     schedules: *schedules,
                 }

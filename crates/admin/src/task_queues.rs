@@ -8,7 +8,7 @@ use std::time::Duration;
 use longhaul_cluster::catalog::{Catalog, Hub};
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::{Pause, QUEUE_TAG, SILENCE_MAX, Status};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_partition::{LimiterFigures, TaskQueueFigures, limiter_hash};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::PartitionMap;
@@ -198,7 +198,7 @@ fn limiter_finding(
             );
             return Some(finding(
                 Severity::Warning,
-                "limits-incomplete",
+                FindingKind::LimitsIncomplete,
                 what,
                 "start the nodes that are down",
             ));
@@ -222,7 +222,7 @@ fn limiter_finding(
     let advice = "it continues automatically after a leader election; otherwise start the nodes that are down";
     Some(finding(
         Severity::Warning,
-        "limiter-not-ready",
+        FindingKind::LimiterNotReady,
         what,
         advice,
     ))
@@ -257,7 +257,7 @@ fn long_pauses(hub: &Hub, now_ms: u64) -> impl Iterator<Item = wire::Finding> {
             );
             let advice = phrase!("resume it with {command}", command);
             (seconds > PAUSE_MAX.as_secs())
-                .then(|| finding(Severity::Warning, "paused-for-long", what, advice))
+                .then(|| finding(Severity::Warning, FindingKind::PausedForLong, what, advice))
         })
 }
 
@@ -283,7 +283,12 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
             "correct the tag: a task queue name must have 3 to 64 letters, digits or hyphens".into()
         }
     };
-    Some(finding(Severity::Note, "unknown-task-queue", what, advice))
+    Some(finding(
+        Severity::Note,
+        FindingKind::UnknownTaskQueue,
+        what,
+        advice,
+    ))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use longhaul_dispatch::Blocked;
 use longhaul_http_types::{AttentionGroup, AttentionReason, Phrase, phrase};
+use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
 use longhaul_work_reports::{advice, streams};
@@ -104,7 +105,7 @@ pub(super) fn findings(
     });
     let held = names
         .iter()
-        .filter_map(|(id, name)| held::finding(work, *id, name));
+        .flat_map(|(id, name)| held::findings(work, *id, name));
     held.chain(found).chain(beside_idle).collect()
 }
 
@@ -135,7 +136,7 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
         );
         warning(
             hub_name,
-            "work-not-accepted",
+            FindingKind::WorkNotAccepted,
             what,
             phrase!(
                 "`longhaul backlog --hub {name}` lists all waiting work",
@@ -150,7 +151,7 @@ fn unaccepted(hub_name: &str, hub: &OfHub<'_>, now_ms: u64) -> Vec<wire::Finding
         let (items, shown) = (items(it.queued), Phrase::value(humantime::format_duration(age(it, now_ms))));
         warning(
             hub_name,
-            "work-not-accepted",
+            FindingKind::WorkNotAccepted,
             phrase!(
                 "no worker of task hub {name} accepts {work}: {items}, the oldest has waited for {shown}",
                 name,
@@ -170,9 +171,9 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
     let found = groups.iter().filter_map(|group| {
         // The notes may describe what the code or an operator intends.
         let (severity, kind) = match group.reason {
-            AttentionReason::Retrying => (Severity::Warning, "instances-retrying"),
-            AttentionReason::Hanging => (Severity::Note, "instances-hanging"),
-            AttentionReason::IgnoredEvent => (Severity::Note, "events-ignored"),
+            AttentionReason::Retrying => (Severity::Warning, FindingKind::InstancesRetrying),
+            AttentionReason::Hanging => (Severity::Note, FindingKind::InstancesHanging),
+            AttentionReason::IgnoredEvent => (Severity::Note, FindingKind::EventsIgnored),
             AttentionReason::Suspended
             | AttentionReason::Held
             | AttentionReason::Parked
@@ -209,8 +210,7 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
     found.collect()
 }
 
-/// Returns the findings about activities that fail more often than not, and about dropped signals. `failing` has the failures
-/// in [`FAILING_WINDOW`].
+/// Returns the findings about activities that fail more often than not. `failing` has the failures in [`FAILING_WINDOW`].
 pub(super) fn failing(
     failing: &[wire::FailingWork],
     names: &BTreeMap<u32, String>,
@@ -225,7 +225,7 @@ pub(super) fn failing(
         let (count, runs) = (work.count, work.runs.max(work.count));
         Some(warning(
             hub_name,
-            "activity-failing",
+            FindingKind::ActivityFailing,
             phrase!(
                 "activity {name} of task hub {hub} has failed {count} of {runs} times in the last few minutes",
                 name,
@@ -239,37 +239,6 @@ pub(super) fn failing(
                 hub,
             ),
         ))
-    });
-    found.chain(dropped_signals(failing, names)).collect()
-}
-
-/// Returns a finding for each name of entities that has dropped signals.
-fn dropped_signals(
-    failing: &[wire::FailingWork],
-    names: &BTreeMap<u32, String>,
-) -> Vec<wire::Finding> {
-    let dropping = failing.iter().filter(|work| work.dropped > 0);
-    let found = dropping.filter_map(|work| {
-        let hub_name = names.get(&work.hub_id)?;
-        let (hub, name) = (Phrase::name(hub_name), Phrase::name(&work.name));
-        let signals = match work.dropped {
-            1 => "1 signal".into(),
-            count => phrase!("{count} signals", count),
-        };
-        let what = phrase!(
-            "entities named {name} in task hub {hub} have dropped {signals} in the last few minutes",
-            name,
-            hub,
-            signals,
-        );
-        let advice = phrase!(
-            "`longhaul entity why {id} --hub {hub}` shows the error for one of them, unless it was deleted since or \
-             the cluster is being upgraded; the log of the partition's leader names each entity; if a state is too \
-             large, raise the limit with `longhaul hub set {hub} --payload-limit SIZE`",
-            id = Phrase::name(&work.dropped_by),
-            hub,
-        );
-        Some(warning(hub_name, "signals-dropped", what, advice))
     });
     found.collect()
 }
@@ -295,11 +264,16 @@ fn waiting(
                 shown
             );
             let advice = "restart the worker with a valid credential";
-            return Some(warning(hub_name, "work-without-worker", what, advice));
+            return Some(warning(
+                hub_name,
+                FindingKind::WorkWithoutWorker,
+                what,
+                advice,
+            ));
         }
         return Some(warning(
             hub_name,
-            "work-without-worker",
+            FindingKind::WorkWithoutWorker,
             phrase!(
                 "{items} waiting in task hub {name}, the oldest for {shown}, and no worker is connected to it",
                 items,
@@ -313,7 +287,7 @@ fn waiting(
         let (work, instance) = (Phrase::name(&oldest.name), Phrase::name(&oldest.oldest_instance));
         warning(
             hub_name,
-            "work-delayed",
+            FindingKind::WorkDelayed,
             phrase!(
                 "{work} of instance {instance} in task hub {name} has waited for a worker for {shown}",
                 work,
@@ -332,7 +306,7 @@ fn parked(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
         let items = items(hub.parked);
         warning(
             hub_name,
-            "work-parked",
+            FindingKind::WorkParked,
             phrase!(
                 "{items} of task hub {name} came back from workers too often, or exceeded their message limit; \
                  retries are now infrequent",
@@ -353,7 +327,7 @@ fn repeated(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
         let items = items(hub.repeated);
         warning(
             hub_name,
-            "work-given-back",
+            FindingKind::WorkGivenBack,
             phrase!(
                 "{items} of task hub {name} came back from workers several times in a row, without a result",
                 items,
@@ -390,7 +364,7 @@ fn unresponsive(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
     );
     Some(warning(
         hub_name,
-        "worker-unresponsive",
+        FindingKind::WorkerUnresponsive,
         phrase!(
             "in task hub {name}, {workers} pings, with {held} in progress",
             name,
@@ -408,7 +382,7 @@ fn why(id: &str, hub: &str) -> Phrase {
     phrase!("`longhaul instance why {id} --hub {hub}`", id, hub)
 }
 
-fn warning(hub: &str, kind: &str, what: Phrase, advice: impl Into<Phrase>) -> wire::Finding {
+fn warning(hub: &str, kind: FindingKind, what: Phrase, advice: impl Into<Phrase>) -> wire::Finding {
     wire::Finding {
         hub: hub.to_owned(),
         ..longhaul_node::findings::finding(Severity::Warning, kind, what, advice)

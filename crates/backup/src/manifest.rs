@@ -13,7 +13,7 @@ pub const FORMAT: u32 = 1;
 
 /// Version of the format of the rows, whose keys and records are described in `docs/internals/storage.md`. It changes when
 /// older releases cannot read them.
-pub const ROWS_FORMAT: u32 = 4;
+pub const ROWS_FORMAT: u32 = 5;
 
 /// The format of rows in releases 0.1 and 0.2. A cluster writes an older format as long as it follows an earlier release's rules.
 pub const OLDEST_ROWS_FORMAT: u32 = 1;

@@ -211,11 +211,10 @@ pub(crate) fn style_of(word: &str) -> Style {
     let colour = match word.to_ascii_lowercase().as_str() {
         "completed" | "healthy" | "active" | "up" => AnsiColor::Green,
         "failed" | "aborted" | "failure" | "critical" | "down" | "stopped" | "overdue"
-        | "cannot start" => AnsiColor::Red,
+        | "cannot start" | "runs pending" | "dropped runs" => AnsiColor::Red,
         "terminated" | "canceled" | "suspended" | "attention" | "warning" | "draining"
-        | "leaving" | "no worker" | "skipping runs" | "missed runs" | "duplicate id" => {
-            AnsiColor::Yellow
-        }
+        | "leaving" | "no worker" | "running late" | "skipping runs" | "missed runs"
+        | "duplicate id" => AnsiColor::Yellow,
         "running" | "started" => AnsiColor::Cyan,
         _ => return Style::new(),
     };

@@ -230,19 +230,17 @@ impl Session<'_> {
 
 impl Session<'_> {
     /// Returns whether there is a user at a terminal to ask.
-    pub(crate) fn can_ask(&self, output: Output) -> bool {
+    fn can_ask(&self, output: Output) -> bool {
         self.answers.is_some() && matches!(output, Output::Table | Output::Wide)
     }
 
-    /// Says what an action does, and asks a user at a terminal whether to continue. Scripts are only told.
+    /// Says what an action does, and asks a user at a terminal whether to continue. The command must have the option `--yes`.
     ///
     /// # Errors
-    /// [`FailureKind::Refused`] if the user does not agree.
+    /// [`FailureKind::Refused`] if the user does not agree, or cannot be asked.
     pub(crate) async fn agree(&mut self, what: &str, output: Output) -> Result<(), Failure> {
-        let Some(answers) = self.answers.filter(|_| self.can_ask(output)) else {
-            self.tell(what);
-            return Ok(());
-        };
+        let answers = self.answers.filter(|_| self.can_ask(output));
+        let answers = answers.ok_or_else(|| unconfirmed(what))?;
         self.ask_to_continue(what)?;
         let typed = tokio::task::spawn_blocking(answers).await;
         check_agreement(&typed.expect("reading does not panic")?)
@@ -251,21 +249,23 @@ impl Session<'_> {
     /// Does the same outside of an async runtime.
     ///
     /// # Errors
-    /// The user does not agree.
+    /// The user does not agree, or cannot be asked.
     pub fn agree_blocking(&mut self, what: &str) -> Result<(), Failure> {
-        let Some(answers) = self.answers else {
-            self.tell(what);
-            return Ok(());
-        };
+        let answers = self.answers.ok_or_else(|| unconfirmed(what))?;
         self.ask_to_continue(what)?;
         check_agreement(&answers()?)
     }
 
     fn ask_to_continue(&mut self, what: &str) -> io::Result<()> {
         self.clear_bar();
-        let stop = if what.ends_with('?') { "" } else { "." };
-        write!(self.progress, "{}{stop} Continue? [y/N] ", one_line(what))
+        write!(self.progress, "{}. Continue? [y/N] ", one_line(what))
     }
+}
+
+fn unconfirmed(what: &str) -> Failure {
+    let message =
+        format!("nothing was changed: {what}; to continue anyway, repeat the command with --yes");
+    Failure::new(FailureKind::Refused, message)
 }
 
 fn check_agreement(typed: &str) -> Result<(), Failure> {
@@ -325,9 +325,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_is_asked_and_a_script_is_told() {
+    fn a_user_is_asked_and_a_script_fails() {
         let cases: [(Option<Answers>, _, _); 3] = [
-            (None, true, "odd\n"),
+            (None, false, ""),
             (Some(|| Ok("Y\n".to_owned())), true, "odd. Continue? [y/N] "),
             (Some(|| Ok("\n".to_owned())), false, "odd. Continue? [y/N] "),
         ];

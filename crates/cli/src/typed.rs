@@ -1,97 +1,83 @@
 //! Parses the durations and times in flags.
-//!
-//! An ambiguous value that release 0.3 accepted keeps its meaning, because scripts may rely on it. A user at a terminal is asked
-//! whether to continue, and a script gets a warning.
 
 use std::time::Duration;
 
 use longhaul_backup::in_bucket::Millis;
 use longhaul_http_types::Zone;
-use longhaul_types::duration::parse_compatibly;
-
-use crate::session::Session;
+use longhaul_types::duration::{self, InvalidDuration, check_unambiguous};
 
 /// Parses a duration.
 ///
 /// # Errors
-/// The right form, or that the user has not agreed.
+/// The right form.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let reading = parse_compatibly(text).map_err(|invalid| invalid.to_string())?;
-    agree(reading.warning)?;
-    Ok(reading.duration)
+    duration::parse(text).map_err(|invalid| invalid.to_string())
 }
 
 /// Returns a value unchanged that is parsed later, and may be a duration.
-pub(crate) fn maybe_duration(text: &str) -> Result<String, String> {
-    let reading = parse_compatibly(text.trim_start_matches('+')).ok();
-    agree(reading.and_then(|it| it.warning))?;
+pub(crate) fn maybe_duration(text: &str) -> Result<String, InvalidDuration> {
+    check_unambiguous(text.trim_start_matches('+'))?;
     Ok(text.to_owned())
 }
 
 /// Parses the time that is to be restored.
 pub(crate) fn time_to_restore(text: &str) -> Result<Millis, String> {
-    let (time, warning) = read_time_to_restore(text, &Zone::of_system())?;
-    agree(warning)?;
-    Ok(time)
+    read_time_to_restore(text, &Zone::of_system())
 }
 
-/// Reads a time without a zone in UTC. Returns a warning with it if it would be another time in the user's `zone`.
-fn read_time_to_restore(text: &str, zone: &Zone) -> Result<(Millis, Option<String>), &'static str> {
+/// Rejects a time without a zone, with its spellings for UTC and for the user's `zone`.
+fn read_time_to_restore(text: &str, zone: &Zone) -> Result<Millis, String> {
     const FORM: &str = "write a time with its zone, such as '2026-12-25 10:14:00+01:00' or '2026-12-25 09:14:00 UTC'";
+    if let Some(time) = zone.read_zoned(text) {
+        return Millis::of(time).ok_or_else(|| FORM.to_owned());
+    }
     let utc = Zone::default();
-    let time = zone.read_zoned(text).or_else(|| utc.read(text));
-    let time = time.ok_or(FORM)?;
-    let warning = zone.read(text).filter(|local| *local != time).map(|local| {
+    let time = utc.read(text).ok_or(FORM)?;
+    let or_local = zone.read(text).filter(|local| *local != time).map(|local| {
         format!(
-            "the time has no zone, so it is read as {}, which is {} in your time zone; for your local time, write '{}'",
-            utc.write_with_millis(time),
-            zone.write_with_millis(time),
-            zone.write_with_millis(local),
+            ", or '{}' for your local time",
+            zone.write_with_millis(local)
         )
     });
-    Ok((Millis::of(time).ok_or(FORM)?, warning))
-}
-
-fn agree(warning: Option<String>) -> Result<(), String> {
-    let Some(warning) = warning else {
-        return Ok(());
-    };
-    let agreed = Session::of_process().agree_blocking(&format!("warning: {warning}"));
-    agreed.map_err(|failure| failure.message)
+    Err(format!(
+        "the time has no zone; write '{}'{}",
+        utc.write_with_millis(time),
+        or_local.unwrap_or_default()
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn read(text: &str, zone: &str) -> Result<(String, Option<String>), &'static str> {
+    fn read(text: &str, zone: &str) -> Result<String, String> {
         let read = read_time_to_restore(text, &zone.parse().expect("a zone"));
-        read.map(|(time, warning)| (time.to_string(), warning))
+        read.map(|time| time.to_string())
     }
 
     #[test]
-    fn a_time_with_one_meaning_is_restored_without_a_warning() {
+    fn a_time_with_a_zone_is_restored() {
         for (text, zone) in [
-            ("2026-12-25 09:14:00", "UTC"),
-            ("2026-12-25 09:14", "Europe/London"),
             ("2026-12-25 09:14:00 UTC", "America/New_York"),
             ("2026-12-25 04:14:00.000-05:00", "UTC"),
             ("2026-12-25 04:14:00 EST", "America/New_York"),
             ("2026-12-25T10:14:00+01:00", "America/New_York"),
             ("2026-12-25T09:14:00.000Z", "America/New_York"),
         ] {
-            let expected = ("2026-12-25T09:14:00.000Z".to_owned(), None);
+            let expected = "2026-12-25T09:14:00.000Z".to_owned();
             assert_eq!(read(text, zone), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn a_time_without_a_zone_stays_in_utc_and_both_readings_are_shown() {
-        let (time, warning) = read("2026-12-25 09:14:00", "America/New_York").expect("valid");
-        assert_eq!(time, "2026-12-25T09:14:00.000Z");
-        let warning = warning.expect("the readings differ");
-        assert!(warning.contains("is 2026-12-25 04:14:00.000-05:00 in your time zone"));
-        assert!(warning.ends_with("write '2026-12-25 09:14:00.000-05:00'"));
+    fn a_time_without_a_zone_is_rejected_with_spellings_that_are_accepted() {
+        let (utc, local) = ("2026-12-25T09:14:00.000Z", "2026-12-25T14:14:00.000Z");
+        for (zone, expected) in [("UTC", &[utc][..]), ("America/New_York", &[utc, local])] {
+            let error = read("2026-12-25 09:14", zone).expect_err("no zone");
+            let advised = error.split('\'').skip(1).step_by(2);
+            let times = Vec::from_iter(advised.map(|it| read(it, zone).expect(it)));
+            assert_eq!(times, expected, "{error}");
+        }
     }
 
     #[test]

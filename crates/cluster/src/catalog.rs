@@ -8,6 +8,7 @@ mod hubs;
 mod keys;
 mod members;
 mod plan;
+mod retention;
 mod splits;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
 use longhaul_limiter::Change;
 use longhaul_types::{
     Feature, FeatureLevel, HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap,
+    RetentionRules,
 };
 
 pub use hubs::{Hub, HubSetting, HubSettings, Hubs, Keep};
@@ -23,6 +25,7 @@ pub use keys::Keys;
 pub use members::{Addresses, Join, Member, MemberState, Members};
 pub(crate) use plan::same;
 pub use plan::{Move, Phase, Plan};
+pub use retention::RecordedRetention;
 pub use splits::Split;
 
 /// The settings that are fixed when a cluster is formed.
@@ -55,6 +58,8 @@ pub struct Catalog {
     pub plans: Vec<Plan>,
     /// The keys with which programs and people sign in.
     pub keys: Keys,
+    /// The retention settings of the nodes; see [`Self::retention_rules`].
+    pub retention: RecordedRetention,
     /// The version of the protocol between nodes that all members have been seen to speak; see [`Self::level`]. It never
     /// falls, so features that need it stay usable while a node is down. It is 0 until all members run release 0.3 or a later one,
     /// because earlier releases cannot read a catalog in which it is set.
@@ -133,6 +138,9 @@ pub enum Command {
     Revoke(Revoke),
     /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
     SetHub(HubName, HubSetting),
+    /// Records the retention settings of a node, or without a node those of the cluster that this one is a copy of. Needs
+    /// [`Feature::ReplicatedRetention`].
+    SetRetention(Option<NodeId>, RetentionRules),
     /// Changes the task queues of a task hub. Needs version 6 in [`Catalog::protocol`].
     ChangeQueues {
         /// The task hub.
@@ -266,6 +274,7 @@ impl Catalog {
             hubs: Hubs::default(),
             plans,
             keys: Keys::default(),
+            retention: RecordedRetention::new(),
             protocol: 0,
         }
     }
@@ -330,6 +339,10 @@ impl Catalog {
                 self.hubs.set(&name, setting);
                 Ok(Reply::Done)
             }
+            Command::SetRetention(node, rules) => {
+                self.set_retention(node, rules);
+                Ok(Reply::Done)
+            }
             Command::ChangeQueues { hub, base, change } => self
                 .hubs
                 .change_queues(&hub, base, change)
@@ -382,7 +395,14 @@ impl Catalog {
             base: None,
             change: hub.queues.content(),
         });
-        commands.chain(settings).chain(queues).collect()
+        let retention = self
+            .retention_rules()
+            .map(|it| Command::SetRetention(None, it));
+        commands
+            .chain(retention)
+            .chain(settings)
+            .chain(queues)
+            .collect()
     }
 
     /// Returns [`Catalog::plans`] with their partitions.

@@ -7,6 +7,7 @@
 //! hubs.rs      task hubs, which are part of commands and of the state
 //! keys.rs      keys, which are part of both, too
 //! queues.rs    task queues, likewise
+//! retention.rs retention settings, likewise
 //! control.rs   messages that are sent and never stored
 //! ```
 
@@ -16,6 +17,7 @@ mod hubs;
 mod keys;
 mod queues;
 mod reply;
+mod retention;
 mod state;
 #[cfg(test)]
 mod tests;

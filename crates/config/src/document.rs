@@ -220,8 +220,8 @@ those that Kubernetes sets for a Service, but warns you if one looks like a miss
 
 ## Durations and sizes
 
-Write durations as `500ms`, `30s`, `1h30m` or `7days`, and sizes as `64MiB`, `512KiB` or `4096B`. `5M` means five months and
-produces a warning. Use `5m` for minutes or `5months` for months.
+Write durations as `500ms`, `30s`, `1h30m` or `7days`, and sizes as `64MiB`, `512KiB` or `4096B`. Write `5m` for minutes and `5months`
+for months.
 ";
 
 fn section_table(page: &mut String, section: &Section) {

@@ -8,7 +8,7 @@ use super::value::{Value, quoted};
 const CURRENT: &str = "current";
 
 impl Value for Release {
-    const EXPECTED: &'static str = "current, 0.4, 0.3, 0.2 or 0.1";
+    const EXPECTED: &'static str = "current, 0.5, 0.4, 0.3, 0.2 or 0.1";
 
     /// Takes full versions too, as `0.1.3`.
     fn from_text(text: &str) -> Option<Self> {
@@ -44,6 +44,7 @@ mod tests {
             ("0.3", Some(Release::V0_3)),
             ("0.3.0", Some(Release::V0_3)),
             ("0.4", Some(Release::V0_4)),
+            ("0.5", Some(Release::V0_5)),
             ("0.1.", None),
             ("0.1.x", None),
             ("0.10", None),

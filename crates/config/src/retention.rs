@@ -1,9 +1,9 @@
-//! Retention of ended instances: the settings, and the policy derived from them.
+//! Retention of ended instances: the settings, and the rules derived from them.
 
 use std::fmt;
 use std::time::Duration;
 
-use longhaul_types::{HubId, HubName, RetentionAges, RetentionPolicy};
+use longhaul_types::{HubName, RetentionAges, RetentionRules};
 use toml::de::{DeTable, DeValue};
 
 use super::Retention;
@@ -48,17 +48,15 @@ struct AgesGiven {
 const DEFAULT: &str = "default_after";
 
 impl Retention {
-    /// Returns the policy that these settings specify for the given hubs.
+    /// Returns the rules that these settings specify.
     #[must_use]
-    pub fn policy<'a>(&self, hubs: impl Iterator<Item = (HubId, &'a HubName)>) -> RetentionPolicy {
-        let everywhere = self.everywhere();
-        let of_hub = |(id, name): (HubId, &HubName)| {
-            let (_, given) = self.hubs.0.iter().find(|(other, _)| other == name)?;
-            Some((id, given.over(everywhere)))
-        };
-        RetentionPolicy {
-            by_status: everywhere,
-            by_hub: hubs.filter_map(of_hub).collect(),
+    pub fn rules(&self) -> RetentionRules {
+        let by_status = self.everywhere();
+        let hubs = self.hubs.0.iter();
+        let by_hub = hubs.map(|(name, given)| (name.folded(), given.over(by_status)));
+        RetentionRules {
+            by_status,
+            by_hub: by_hub.collect(),
         }
     }
 
@@ -272,7 +270,7 @@ impl Value for HubAges {
 
 #[cfg(test)]
 mod tests {
-    use longhaul_types::Status;
+    use longhaul_types::{HubId, Status};
 
     use super::*;
     use crate::Config;
@@ -356,7 +354,9 @@ mod tests {
             ..Config::server().retention
         };
         let names = ["default", "AUDIT", "orders"].map(|name| HubName::parse(name).expect("valid"));
-        let policy = retention.policy(names.iter().zip(1..).map(|(name, id)| (HubId(id), name)));
+        let policy = retention
+            .rules()
+            .policy(names.iter().zip(1..).map(|(name, id)| (HubId(id), name)));
         let ages = |hub| {
             [
                 Status::Completed,

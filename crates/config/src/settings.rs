@@ -49,7 +49,7 @@ settings! {
         /// a day in a `gone-…` subdirectory of the data directory. If `false`, a removed node fails to start.
         rejoin: bool = false;
         /// Oldest release that must be able to read this node's data and run in the same cluster: `0.1`, `0.2`, `0.3`,
-        /// `0.4` or `current`. Set this before a rolling upgrade, and remove it when you no longer need to roll back. While
+        /// `0.4`, `0.5` or `current`. Set this before a rolling upgrade, and remove it when you no longer need to roll back. While
         /// it is set, features that the older release does not support are disabled. See
         /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/upgrades.md>.
         compatible_with: Release = "current";
@@ -211,6 +211,7 @@ settings! {
 
     /// How long to keep finished instances and their histories before purging them automatically. The period starts
     /// when the instance finishes. Use `0s` to purge as soon as possible, or `never` to keep instances forever.
+    /// The cluster stores these settings. If nodes disagree, the longest period applies.
     retention: Retention {
         /// Retention period for finished instances, unless overridden below.
         default_after: Age = "30days";

@@ -138,6 +138,13 @@ impl Loaded {
         self.origins.get(path).unwrap_or(&Origin::Default)
     }
 
+    /// Returns whether any key of a section is set, even if to its default.
+    #[must_use]
+    pub fn sets_section(&self, section: &str) -> bool {
+        let mut paths = self.origins.keys();
+        paths.any(|path| path.split('.').next() == Some(section))
+    }
+
     /// Checks the limits of all values, and the relations between them.
     ///
     /// # Errors
@@ -212,8 +219,12 @@ impl Loaded {
                 match keys::find(&name_path) {
                     Some(key) => {
                         let set = (key.set_toml)(&mut self.config, value.get_ref());
-                        self.warn_of_durations(key, &origin, strings(value.get_ref()));
-                        self.settle(key, set, origin, &shown(value.get_ref()), problems);
+                        match ambiguous_duration(key, &origin, strings(value.get_ref())) {
+                            Some(problem) => problems.push(problem),
+                            None => {
+                                self.settle(key, set, origin, &shown(value.get_ref()), problems)
+                            }
+                        }
                     }
                     None => {
                         let keys = keys::all().map(|key| key.path.to_owned());
@@ -314,16 +325,10 @@ impl Loaded {
         let set = (key.set_text)(&mut self.config, value);
         let origin = Origin::Variable(variable.to_owned());
         let values = value.split(',').filter_map(|it| it.rsplit('=').next());
-        self.warn_of_durations(key, &origin, values.collect());
-        self.settle(key, set, origin, &format!("{value:?}"), problems);
-    }
-
-    /// Adds a warning for each of the texts in a value that is an ambiguous duration, such as `5M`.
-    fn warn_of_durations(&mut self, key: &Key, origin: &Origin, texts: Vec<&str>) {
-        let texts = texts.into_iter().filter(|_| key.has_durations);
-        let warnings = texts.filter_map(|text| duration::parse_compatibly(text).ok()?.warning);
-        self.warnings
-            .extend(warnings.map(|it| Problem(format!("{origin}: {}: {it}", key.path))));
+        match ambiguous_duration(key, &origin, values.collect()) {
+            Some(problem) => problems.push(problem),
+            None => self.settle(key, set, origin, &format!("{value:?}"), problems),
+        }
     }
 
     fn settle(
@@ -354,6 +359,13 @@ impl Loaded {
             ))),
         }
     }
+}
+
+/// Returns the problem if one of the texts in a value is an ambiguous duration, such as `5M`.
+fn ambiguous_duration(key: &Key, origin: &Origin, texts: Vec<&str>) -> Option<Problem> {
+    let mut texts = texts.into_iter().filter(|_| key.has_durations);
+    let ambiguous = texts.find_map(|text| duration::check_unambiguous(text).err())?;
+    Some(Problem(format!("{origin}: {}: {ambiguous}", key.path)))
 }
 
 fn unknown(place: &Origin, name: &str, known: impl Iterator<Item = String>) -> Problem {
@@ -407,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn ambiguous_durations_keep_their_meaning_with_a_warning() {
+    fn ambiguous_durations_are_rejected_with_both_spellings() {
         for (text, variables, place) in [
             (
                 "[backup]\nkeep = '6M'",
@@ -435,14 +447,10 @@ mod tests {
                 "LONGHAUL_RETENTION__HUBS: retention.hubs",
             ),
         ] {
-            let loaded = parse(text, variables).expect(place);
-            let expected = format!("{place}: \"6M\" is read as 6months");
-            assert!(
-                matches!(&*loaded.warnings, [it] if it.0.contains(&expected)),
-                "{:?}",
-                loaded.warnings
-            );
-            assert!(loaded.show(false).contains("\"6months\""), "{place}");
+            let error = parse(text, variables).expect_err(place).to_string();
+            let expected =
+                format!("{place}: \"6M\" is ambiguous; write 6m for minutes, or 6months");
+            assert!(error.contains(&expected), "{error}");
         }
         let unrelated = parse("[node]\ndata_dir = '6M'", &[]).expect("valid");
         assert_eq!(unrelated.warnings, []);

@@ -149,8 +149,7 @@ impl Value for Duration {
     const HAS_DURATIONS: bool = true;
 
     fn from_text(text: &str) -> Option<Self> {
-        let reading = duration::parse_compatibly(text);
-        reading.map(|it| it.duration).ok()
+        duration::parse(text).ok()
     }
 
     fn to_toml(&self) -> String {

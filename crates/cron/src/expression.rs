@@ -1,5 +1,6 @@
 //! A cron expression in a time zone, and the times at which it is due.
 
+mod dialects;
 mod local_time;
 
 use std::iter::successors;
@@ -8,6 +9,7 @@ use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
+pub use self::dialects::{abbreviate_names, check_unambiguous};
 use self::local_time::LocalTime;
 use crate::{Invalid, Second};
 
@@ -15,6 +17,9 @@ const EXPRESSION_BYTES_MAX: usize = 1_024;
 
 const FORMAT: &str = "use five fields (minute, hour, day of month, month, day of week), such as \"0 6 * * MON-FRI\", or six \
                       with the second first";
+
+/// Lines of a Windows time zone name, a tab, and the IANA name.
+const WINDOWS_ZONES: &str = include_str!("expression/windows_zones.txt");
 
 /// The name of each field, its number of values, and the hint for an invalid value.
 const FIELDS: [(&str, u32, &str); 6] = [
@@ -166,12 +171,24 @@ fn parse_cron(text: &str) -> Result<Cron, Invalid> {
 fn parse_zone(name: &str) -> Result<TimeZone, Invalid> {
     let zone = TimeZoneDatabase::bundled().get(name).ok();
     zone.filter(|it| !it.is_unknown()).ok_or_else(|| {
-        Invalid::new(
-            "timeZone",
-            format!("{name:?} is not a known time zone"),
-            "use an IANA name, such as Europe/Berlin, America/New_York or UTC",
-        )
+        let mut known = windows_zones();
+        match known.find(|(windows, _)| windows.eq_ignore_ascii_case(name)) {
+            Some((_, iana)) => Invalid::new(
+                "timeZone",
+                format!("{name:?} is the Windows name of the time zone {iana}"),
+                "use that IANA name instead",
+            ),
+            None => Invalid::new(
+                "timeZone",
+                format!("{name:?} is not a known time zone"),
+                "use an IANA name, such as Europe/Berlin, America/New_York or UTC",
+            ),
+        }
     })
+}
+
+fn windows_zones() -> impl Iterator<Item = (&'static str, &'static str)> {
+    WINDOWS_ZONES.lines().filter_map(|it| it.split_once('\t'))
 }
 
 #[cfg(test)]

@@ -11,10 +11,10 @@ mod schedule;
 mod second;
 mod settings;
 
-pub use expression::Expression;
+pub use expression::{Expression, abbreviate_names, check_unambiguous};
 pub use longhaul_engine::entity::CRON_ENTITY;
 pub use operations::run;
-pub use request::{Request, entity_id, run_id};
-pub use schedule::{Gap, GapReason, Schedule};
+pub use request::{Request, entity_id, run_id, schedule_of_due_run};
+pub use schedule::{Backfill, Gap, GapReason, QUEUED_MAX, Schedule};
 pub use second::Second;
 pub use settings::{Changes, Invalid, Overlap, Settings};

@@ -1,5 +1,6 @@
 //! Runs the operations of a schedule's entity, as a worker does for other entities.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +19,10 @@ use crate::{Request, Schedule, Second, run_id};
 /// The operation that a schedule sends to itself for its next due time.
 const WAKE: &str = "wake";
 
-/// Minimum delay of a wake-up signal. The engine delivers a signal at once if it is almost due, which would be too early.
+/// The operation that a schedule sends to itself to continue with its queue.
+const POLL: &str = "poll";
+
+/// Minimum delay of these signals. The engine delivers a signal at once if it is almost due, which would be too early.
 const WAKE_DELAY_MIN: Duration = Duration::from_millis(200);
 
 /// Runs a batch of a schedule's operations at the real time `at`, and returns the command that commits the outcome.
@@ -31,7 +35,7 @@ pub fn run(batch: &Batch, at: Timestamp, fresh: &mut dyn FnMut() -> ExecutionId)
         schedule: batch.state.as_deref().and_then(Schedule::parse),
         now: at.into(),
         actions: Vec::new(),
-        checks: Vec::new(),
+        checks: BTreeSet::new(),
     };
     // A state that is not a schedule stays as it is, unless a schedule replaces it.
     let foreign = batch.state.clone().filter(|_| entity.schedule.is_none());
@@ -44,10 +48,10 @@ pub fn run(batch: &Batch, at: Timestamp, fresh: &mut dyn FnMut() -> ExecutionId)
             Err(reason) => OperationResult::Failed(failure_details("ScheduleError", &reason)),
         }
     }));
-    if let Some(time) = entity.schedule.as_mut().and_then(Schedule::take_wake_up) {
+    for (operation, time) in entity.take_signals() {
         entity.actions.push(EntityAction::Signal {
             target: key.id.as_str().to_owned(),
-            operation: WAKE.to_owned(),
+            operation: operation.to_owned(),
             input: Some(time.0.to_string().into()),
             scheduled: Some(Timestamp::from(time).max(at + WAKE_DELAY_MIN)),
         });
@@ -80,7 +84,7 @@ struct Entity<'a> {
     schedule: Option<Schedule>,
     now: Second,
     actions: Vec<EntityAction>,
-    checks: Vec<String>,
+    checks: BTreeSet<String>,
 }
 
 impl Entity<'_> {
@@ -90,14 +94,32 @@ impl Entity<'_> {
         self.send(actions.into_iter().flatten());
     }
 
+    /// Returns the signals that the schedule must send to itself, with their times.
+    fn take_signals(&mut self) -> Vec<(&'static str, Second)> {
+        let Some(schedule) = &mut self.schedule else {
+            return Vec::new();
+        };
+        let mut signals = Vec::from_iter(schedule.take_wake_up().map(|time| (WAKE, time)));
+        // Otherwise the replies cause another batch, which may leave nothing to poll for.
+        if self.checks.is_empty() {
+            signals.extend(schedule.take_poll(self.now).map(|time| (POLL, time)));
+        }
+        signals
+    }
+
     fn apply(&mut self, name: &str, input: &str) -> Result<(), String> {
+        let time = || Second(input.parse().unwrap_or_default());
         match (name, &mut self.schedule) {
             // These can arrive after the schedule was deleted.
-            (WAKE | INSTANCE_OPEN | INSTANCE_ENDED, None) => {}
-            (WAKE, Some(schedule)) => schedule.woken(Second(input.parse().unwrap_or_default())),
+            (WAKE | POLL | INSTANCE_OPEN | INSTANCE_ENDED, None) => {}
+            (WAKE, Some(schedule)) => schedule.woken(time()),
+            (POLL, Some(schedule)) => {
+                let actions = schedule.polled(time(), self.now);
+                self.send(actions);
+            }
             (INSTANCE_OPEN | INSTANCE_ENDED, Some(schedule)) => {
-                let action = schedule.checked(input, name == INSTANCE_OPEN, self.now);
-                self.send(action);
+                let actions = schedule.checked(input, name == INSTANCE_OPEN, self.now);
+                self.send(actions);
             }
             _ => self.serve(Request::parse(name, input)?)?,
         }
@@ -123,10 +145,13 @@ impl Entity<'_> {
             (Request::Pause, Some(schedule)) => schedule.set_paused(true, now),
             (Request::Resume, Some(schedule)) => schedule.set_paused(false, now),
             (Request::Watch(run), Some(schedule)) => {
-                let actions = schedule.watch(run);
+                let actions = schedule.watch(&run);
                 self.send(actions);
             }
+            (Request::Backfill(backfill), Some(schedule)) => schedule.backfill(&backfill)?,
         }
+        let actions = self.schedule.as_mut().map(|it| it.poll(now));
+        self.send(actions.into_iter().flatten());
         Ok(())
     }
 
@@ -137,7 +162,7 @@ impl Entity<'_> {
         let input = settings.input.clone().map(Bytes::from);
         for action in actions {
             match action {
-                Action::Check(run) => self.checks.push(run),
+                Action::Check(run) => drop(self.checks.insert(run)),
                 Action::Start(instance) => self.actions.push(EntityAction::Start {
                     instance,
                     name: settings.orchestration.clone(),

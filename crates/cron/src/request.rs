@@ -1,8 +1,9 @@
 //! The operations that clients send to a schedule, and the IDs that belong to it.
 
+use longhaul_engine::entity::schedule_of_run;
 use longhaul_types::InstanceId;
 
-use crate::{CRON_ENTITY, Changes, Second};
+use crate::{Backfill, CRON_ENTITY, Changes, Second};
 
 /// A client's operation on a schedule. A rejected one is recorded as a failure of the entity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +12,7 @@ pub enum Request {
     Create(Changes),
     /// Changes some settings.
     Update(Changes),
-    /// Stops starting runs. Times that pass during the pause are not caught up.
+    /// Stops starting runs. Queued runs stay queued, but times that pass during the pause are not caught up.
     Pause,
     /// Continues with the next due time.
     Resume,
@@ -19,6 +20,8 @@ pub enum Request {
     Delete,
     /// Counts an instance that was started manually as a run, so that the overlap policy covers it.
     Watch(String),
+    /// Queues runs for past due times. Needs [`longhaul_types::Feature::ScheduleQueues`].
+    Backfill(Backfill),
 }
 
 impl Request {
@@ -33,6 +36,10 @@ impl Request {
             Self::Resume => ("resume", None),
             Self::Delete => ("delete", None),
             Self::Watch(instance) => ("watch", Some(instance.clone())),
+            Self::Backfill(backfill) => {
+                let json = serde_json::to_string(backfill).expect("keys are strings");
+                ("backfill", Some(json))
+            }
         }
     }
 
@@ -48,6 +55,10 @@ impl Request {
             "pause" => Self::Pause,
             "resume" => Self::Resume,
             "delete" => Self::Delete,
+            "backfill" => Self::Backfill(
+                serde_json::from_str(input)
+                    .map_err(|error| format!("the backfill is invalid: {error}"))?,
+            ),
             "watch" => {
                 InstanceId::parse(input).map_err(|invalid| invalid.to_string())?;
                 Self::Watch(input.to_owned())
@@ -71,4 +82,10 @@ pub fn entity_id(schedule: &str) -> InstanceId {
 #[must_use]
 pub fn run_id(schedule: &str, due: Second) -> String {
     format!("{schedule}-{due}")
+}
+
+/// Returns the schedule's ID if an instance ID has the form of [`run_id`].
+#[must_use]
+pub fn schedule_of_due_run(instance: &str) -> Option<&str> {
+    schedule_of_run(instance).filter(|_| instance.ends_with('Z'))
 }

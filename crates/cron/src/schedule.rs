@@ -1,12 +1,16 @@
 //! The state of a schedule, and the rules that decide which of its due times start a run.
 
+mod queue;
+
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use self::queue::Queue;
+pub use self::queue::{Backfill, QUEUED_MAX};
 use crate::{Changes, Expression, Invalid, Overlap, Second, Settings, run_id};
 
-/// Maximum number of runs that start after one outage.
+/// Maximum number of overlapping runs that start after one outage.
 const CATCH_UP_RUNS_MAX: usize = 100;
 
 /// Maximum number of runs that start together, and the maximum size of their inputs and tags unless there is only one. The leader
@@ -14,11 +18,14 @@ const CATCH_UP_RUNS_MAX: usize = 100;
 const STEP_RUNS_MAX: usize = 10;
 const STEP_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum number of due times that are counted after one outage.
+/// Maximum number of due times that are counted after one outage, not including those that are queued.
 const COUNTED_MAX: usize = 1_000;
 
 /// Number of runs, and of gaps, that a schedule remembers.
 const REMEMBERED_MAX: usize = 10;
+
+/// Maximum number of unfinished runs that a schedule waits for. Only users can cause more than one, for example by rewinding runs.
+const WATCHED_MAX: usize = 100;
 
 /// A schedule that is further ahead than this has seen a wrong clock.
 const AHEAD_SECONDS_MAX: i64 = 3_600;
@@ -39,7 +46,7 @@ pub struct Schedule {
     pub modified_at: Second,
     /// The next due time; `None` while it is paused, and after its end.
     pub next_run_at: Option<Second>,
-    /// The due times of the most recent runs, latest first. [`run_id`] returns their instance IDs.
+    /// The due times of the most recent runs, latest first and without backfills. [`run_id`] returns their instance IDs.
     pub runs: VecDeque<Second>,
     /// The most recent ranges of due times without a run, latest first.
     pub gaps: VecDeque<Gap>,
@@ -47,7 +54,7 @@ pub struct Schedule {
     pub started: u64,
     /// Number of due times that were skipped because of an overlap or a pause.
     pub skipped: u64,
-    /// Number of due times that were missed because of an outage. One outage adds at most 1,000.
+    /// Number of due times that were missed because of an outage, or dropped from the queue. One outage adds at most 1,000.
     pub missed: u64,
     /// When missed due times were last recorded.
     pub missed_at: Option<Second>,
@@ -59,6 +66,9 @@ pub struct Schedule {
     open_runs: VecDeque<String>,
     /// The time of the earliest wake-up signal that is known to be scheduled.
     wake_at: Option<Second>,
+    /// The due times that wait for earlier runs. Release 0.5 ignores this field.
+    #[serde(default, skip_serializing_if = "Queue::is_unused")]
+    queue: Queue,
 }
 
 /// Consecutive due times that started no run.
@@ -85,6 +95,23 @@ pub enum GapReason {
     Outage,
     /// The schedule was paused just before the run could start.
     Paused,
+    /// The run was queued for longer than the catch-up window.
+    Expired,
+    /// The run was the oldest one in a full queue.
+    QueueFull,
+    /// The run was queued when the overlap policy was set to [`Overlap::Skip`].
+    Discarded,
+}
+
+impl GapReason {
+    /// Returns whether the due time counts as missed. Otherwise it counts as skipped, because the user has asked for that.
+    #[must_use]
+    pub fn is_missed(&self) -> bool {
+        match self {
+            Self::Outage | Self::Expired | Self::QueueFull => true,
+            Self::Overlap(_) | Self::Paused | Self::Discarded => false,
+        }
+    }
 }
 
 /// A message that a schedule sends.
@@ -120,6 +147,20 @@ impl Schedule {
         self.handled_until > now.plus(AHEAD_SECONDS_MAX)
     }
 
+    /// Returns the instance ID of a recent run that should have begun by now, if runs that were due before `due` should have.
+    #[must_use]
+    pub fn run_to_begin(&self, due: Second) -> Option<String> {
+        if self.settings.overlap != Overlap::Allow {
+            return self.open_runs.front().cloned();
+        }
+        let remembered = self.runs.iter().copied().find(|it| *it <= due);
+        let earlier = || {
+            self.runs.get(REMEMBERED_MAX - 1)?;
+            self.settings.expression().ok()?.until(due).next()
+        };
+        Some(run_id(&self.id, remembered.or_else(earlier)?))
+    }
+
     pub(crate) fn new(id: &str, changes: Changes, now: Second) -> Result<Self, Invalid> {
         let mut schedule = Self {
             id: id.to_owned(),
@@ -138,17 +179,24 @@ impl Schedule {
             handled_until: now,
             open_runs: VecDeque::new(),
             wake_at: None,
+            queue: Queue::default(),
         };
         schedule.update(changes, now)?;
         Ok(schedule)
     }
 
-    /// Changes the settings. They apply to the due times after `now`.
+    /// Changes the settings. They apply to the due times after `now`, and to the runs that are queued.
     pub(crate) fn update(&mut self, changes: Changes, now: Second) -> Result<(), Invalid> {
+        let discards_queue = changes.overlap == Some(Overlap::Skip);
         let settings = self.settings.clone().with(changes);
         settings.validate(now)?;
         self.end_catch_up(now);
         self.settings = settings;
+        if discards_queue {
+            self.discard_queue();
+        } else if self.settings.overlap == Overlap::Queue {
+            self.queue.late.extend(self.pending.take());
+        }
         self.continue_from(now);
         Ok(())
     }
@@ -157,6 +205,7 @@ impl Schedule {
         self.end_catch_up(now);
         if self.is_ahead(now) && !paused {
             (self.handled_until, self.pending) = (now, None);
+            self.queue.late.retain(|due| *due <= now);
         }
         if let Some(due) = self.pending.take_if(|_| paused) {
             self.record_gap(due, due, 1, GapReason::Paused);
@@ -179,6 +228,7 @@ impl Schedule {
         self.modified_at = now;
         // If that signal is still on its way, a second one does no harm.
         self.wake_at.take_if(|it| *it <= now);
+        self.queue.poll_at = None;
         self.next_run_at = self.upcoming(1).pop();
     }
 
@@ -190,13 +240,17 @@ impl Schedule {
         let Ok(expression) = self.settings.expression() else {
             return Vec::new();
         };
+        self.drop_expired(now);
         let runs = self.take_due(&expression, first, now);
+        if self.settings.overlap == Overlap::Queue {
+            self.enqueue(runs, now);
+            return self.poll(now);
+        }
         if self.settings.overlap == Overlap::Allow || self.open_runs.is_empty() {
             return runs.into_iter().map(|due| self.start(due)).collect();
         }
         self.pending = runs.last().copied();
-        let checked = self.open_runs.iter().filter(|_| self.pending.is_some());
-        checked.cloned().map(Action::Check).collect()
+        self.pending.map(|_| self.checks()).unwrap_or_default()
     }
 
     /// Returns the next due times up to `now` that may still start, earliest first, and records the earlier ones as missed.
@@ -207,19 +261,27 @@ impl Schedule {
         let runs_max = match self.settings.overlap {
             Overlap::Skip => 1,
             Overlap::Allow => CATCH_UP_RUNS_MAX,
+            Overlap::Queue => QUEUED_MAX,
         };
         let in_time = runs.iter().take_while(|due| !self.is_too_late(**due, now));
         let missed = runs.split_off(in_time.take(runs_max).count());
         self.record_missed(first, &missed, now);
         runs.reverse();
-        let step = STEP_BYTES_MAX / self.settings.content_bytes().max(1);
-        let later = runs.split_off(step.clamp(1, STEP_RUNS_MAX).min(runs.len()));
+        let later = match self.settings.overlap {
+            Overlap::Queue => Vec::new(),
+            Overlap::Skip | Overlap::Allow => runs.split_off(self.step().min(runs.len())),
+        };
         self.handled_until = later.first().map_or(now, |it| it.plus(-1));
         self.next_run_at = self
             .settings
             .due_after(expression, self.handled_until)
             .next();
         runs
+    }
+
+    /// Returns how many runs may start together.
+    fn step(&self) -> usize {
+        (STEP_BYTES_MAX / self.settings.content_bytes().max(1)).clamp(1, STEP_RUNS_MAX)
     }
 
     /// Returns the latest due times up to `now` that have not been handled, latest first.
@@ -229,7 +291,11 @@ impl Schedule {
             .due_between(expression, self.handled_until, now);
         // A clock that was ahead may have started some of them early.
         let times = times.filter(|it| !self.runs.contains(it));
-        times.take(COUNTED_MAX).collect()
+        let queued = match self.settings.overlap {
+            Overlap::Queue => QUEUED_MAX,
+            Overlap::Skip | Overlap::Allow => 0,
+        };
+        times.take(queued + COUNTED_MAX).collect()
     }
 
     /// Records an outage that began at `first`. `missed` has its latest due times, latest first.
@@ -249,11 +315,21 @@ impl Schedule {
         due.plus(self.settings.catch_up_seconds.into()) < now
     }
 
-    /// Handles a run's reply to [`Action::Check`].
-    pub(crate) fn checked(&mut self, run: &str, is_open: bool, now: Second) -> Option<Action> {
-        if !is_open {
-            self.open_runs.retain(|it| it != run);
+    /// Handles a run's reply to [`Action::Check`], or its report that it was rewound or restarted.
+    pub(crate) fn checked(&mut self, run: &str, is_open: bool, now: Second) -> Vec<Action> {
+        match is_open {
+            true => self.wait_for(run),
+            false => self.open_runs.retain(|it| it != run),
         }
+        let mut actions = Vec::from_iter(self.decide_pending(run, now));
+        if self.open_runs.is_empty() {
+            actions.extend(self.start_queued(now));
+        }
+        actions
+    }
+
+    /// Starts or skips the pending due time, if the reply of this run settles it.
+    fn decide_pending(&mut self, run: &str, now: Second) -> Option<Action> {
         let may_start = self.open_runs.is_empty() || self.settings.overlap == Overlap::Allow;
         let is_blocked = self.open_runs.iter().any(|it| it == run);
         let due = self.pending.take_if(|_| may_start || is_blocked)?;
@@ -270,32 +346,46 @@ impl Schedule {
     }
 
     /// Includes an instance in the overlap checks. Checks all runs, so that finished ones make room.
-    pub(crate) fn watch(&mut self, run: String) -> Vec<Action> {
-        if !self.open_runs.contains(&run) {
+    pub(crate) fn watch(&mut self, run: &str) -> Vec<Action> {
+        self.wait_for(run);
+        self.checks()
+    }
+
+    fn wait_for(&mut self, run: &str) {
+        if self.open_runs.iter().all(|it| it != run) {
             // The oldest run is the one that is most likely stuck.
-            if self.open_runs.len() == REMEMBERED_MAX {
+            if self.open_runs.len() == WATCHED_MAX {
                 self.open_runs.pop_front();
             }
-            self.open_runs.push_front(run);
+            self.open_runs.push_front(run.to_owned());
         }
+    }
+
+    fn checks(&self) -> Vec<Action> {
         self.open_runs.iter().cloned().map(Action::Check).collect()
     }
 
     fn start(&mut self, due: Second) -> Action {
+        remember(&mut self.runs, due);
+        self.start_instance(due)
+    }
+
+    /// Starts a run without listing it in `runs`, which is ordered by due time.
+    fn start_instance(&mut self, due: Second) -> Action {
         let run = run_id(&self.id, due);
         self.started += 1;
-        remember(&mut self.runs, due);
         remember(&mut self.open_runs, run.clone());
         Action::Start(run)
     }
 
     fn record_gap(&mut self, from: Second, to: Second, count: u64, reason: GapReason) {
-        match reason {
-            GapReason::Outage => self.missed += count,
-            GapReason::Overlap(_) | GapReason::Paused => self.skipped += count,
+        match reason.is_missed() {
+            true => self.missed += count,
+            false => self.skipped += count,
         }
         let last_run = self.runs.front().copied();
-        let continues = |gap: &&mut Gap| gap.reason == reason && last_run < Some(gap.to);
+        let continues =
+            |gap: &&mut Gap| gap.reason == reason && last_run < Some(gap.to) && gap.to < to;
         match self.gaps.front_mut().filter(continues) {
             Some(gap) => (gap.to, gap.count) = (to, gap.count + count),
             None => remember(

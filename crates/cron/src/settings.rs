@@ -34,7 +34,7 @@ pub struct Settings {
     pub end_at: Option<Second>,
     /// Whether a run starts while an earlier one is in progress.
     pub overlap: Overlap,
-    /// How late a run may start after an outage.
+    /// How late a run may start, after an outage or after it has been queued.
     pub catch_up_seconds: u32,
 }
 
@@ -42,11 +42,13 @@ pub struct Settings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Overlap {
-    /// The run does not start, and the schedule records that.
+    /// The run does not start, and the schedule records that. The HTTP API of release 0.5 named no policy when it meant this one.
     #[default]
     Skip,
     /// The run starts.
     Allow,
+    /// The run starts once the earlier ones have ended. Needs [`longhaul_types::Feature::ScheduleQueues`].
+    Queue,
 }
 
 /// New values for some [`Settings`]. An empty input or version removes that setting, and `tags` replaces all tags.

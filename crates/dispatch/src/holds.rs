@@ -1,4 +1,4 @@
-//! The work items that are held because the deployed code cannot run them.
+//! The work items that are held because the deployed code cannot run them, or because they are signals that cannot be applied.
 //!
 //! ```text
 //!   leased ──mismatch──► waiting ──► offered ──claim──► on trial ──committed──► removed

@@ -3,10 +3,10 @@
 use crate::command::{Command, Undo};
 use crate::commands::context::Context;
 use crate::commands::{
-    activity, blobs, create, delivery, entity, purge, rewind, suspension, terminate, timers, turn,
+    activity, blobs, create, delivery, entity, purge, raise, rewind, suspension, terminate, timers,
+    turn,
 };
 use crate::effects::{Outcome, Reply};
-use crate::instance::InboxKind;
 use crate::now::Now;
 use crate::requests::RequestId;
 use crate::rewind::RewindOptions;
@@ -61,9 +61,7 @@ fn once(
 fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, TableFault> {
     Ok(match command {
         Command::CreateInstance(create) => create::from_client(context, *create)?,
-        Command::RaiseEvent { key, event } => {
-            context.push_from_client(&key, InboxKind::Other, event)?
-        }
+        Command::RaiseEvent { key, event } => raise::event(context, &key, event)?,
         Command::Suspend { key, reason } => suspension::suspend(context, &key, reason.as_deref())?,
         Command::Resume { key, reason } => suspension::resume(context, &key, reason.as_deref())?,
         Command::Terminate {
@@ -123,10 +121,7 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
         Command::CompleteBatch(batch) => entity::complete(context, *batch)?,
         Command::ReleaseOperations(due) => entity::release(context, due)?,
         Command::ExpireEntities(keys) => entity::expire(context, keys)?,
-        Command::Send(message) => {
-            delivery::deliver(context, *message)?;
-            Reply::Done
-        }
+        Command::Send(message) => raise::message(context, *message)?,
         Command::FireTimers(due) => timers::fire(context, due)?,
         Command::FireEarly {
             key,
@@ -158,6 +153,10 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
         Command::Blobs { hub, change } => blobs::change(context, hub, change)?,
         Command::Route(map) => split::route(context, &map)?,
         Command::Split { .. } => Reply::Refused,
+        Command::AdvanceHorizon { era, to } => {
+            context.tables.partition_mut().horizon.advance(era, to);
+            Reply::Done
+        }
         Command::NoteUpload(mark) => {
             upload::note(context.tables.partition_mut(), *mark);
             Reply::Done

@@ -206,6 +206,7 @@ impl Start {
             Arc::new(ParentLink {
                 instance: parent.caller.instance,
                 execution: parent.caller.execution,
+                origin: None,
                 task_id: parent.task_id,
                 seq: 0,
                 info: parent.info,

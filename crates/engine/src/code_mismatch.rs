@@ -10,7 +10,7 @@ use bytes::Bytes;
 use longhaul_types::{WorkKind, excerpt};
 
 use crate::batch::{BatchAnswer, BatchContext, OperationResult};
-use crate::history::failure::Outermost;
+use crate::history::failure::{Outermost, innermost};
 use crate::history::steps::{Recorded, find_steps};
 use crate::instance::Status;
 use crate::turn::{Action, Answer};
@@ -29,14 +29,17 @@ pub enum MismatchKind {
     FailedReplay = 1,
     /// The worker has no orchestrator, activity or entity with this name.
     NotRegistered = 2,
+    /// Workers cannot run a signal, or its outcome exceeds a limit. All task hubs hold it, because no caller could get the failure.
+    Signal = 3,
 }
 
 impl MismatchKind {
     /// All kinds, by their numbers.
-    pub const ALL: [Self; 3] = [
+    pub const ALL: [Self; 4] = [
         Self::Nondeterminism,
         Self::FailedReplay,
         Self::NotRegistered,
+        Self::Signal,
     ];
 }
 
@@ -173,6 +176,18 @@ impl CodeMismatch {
             first.get_or_insert(failure);
         }
         Some(Self::new(MismatchKind::NotRegistered, &first?))
+    }
+
+    /// Returns the reason to hold a batch that would otherwise fail with these encoded `TaskFailureDetails`; `None` if it has no signal.
+    #[must_use]
+    pub fn of_signal(context: &BatchContext, details: &[u8]) -> Option<Self> {
+        let has_signal = context.operations.iter().any(|(_, waits)| !waits);
+        let (error_type, message) = innermost(details).unwrap_or_default();
+        has_signal.then(|| Self {
+            kind: MismatchKind::Signal,
+            error_type: excerpt::beginning(error_type, TYPE_CHARS_MAX).into_owned(),
+            message: excerpt::beginning(message, MESSAGE_CHARS_MAX).into_owned(),
+        })
     }
 
     /// Returns the kind of mismatch that has failed work with this name, as far as its own error shows.

@@ -222,6 +222,14 @@ pub enum Command {
         /// The first voters of the child.
         voters: Vec<NodeId>,
     },
+    /// Promises that no further instance ends before a time: see [`crate::horizon`]. Needs
+    /// [`longhaul_types::Feature::ExportHorizon`].
+    AdvanceHorizon {
+        /// The highest era of any partition.
+        era: u32,
+        /// The time.
+        to: Timestamp,
+    },
     /// Records the progress of the continuous backup. Needs [`longhaul_types::Feature::ContinuousBackup`].
     NoteUpload(Box<UploadMark>),
     /// Stops or resumes changes: see [`crate::seal`]. Needs [`longhaul_types::Feature::Seals`].

@@ -131,6 +131,7 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         | Command::AckOutboxes(_)
         | Command::RaiseFeatureLevel(_)
         | Command::NoteUpload(_)
+        | Command::AdvanceHorizon { .. }
         | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. }

@@ -40,6 +40,8 @@ pub enum Reply {
     /// The options of a rewind do not fit the instance; nothing changed. Rewinds that earlier releases know get
     /// [`Reply::NotFailed`] or [`Reply::Refused`] instead.
     NotRewound(Obstacle),
+    /// The instance can neither deliver nor keep a client's event; nothing changed.
+    NotRaised(EventObstacle),
     /// The instance has ended, is in a critical section, lacks the step to rewind from, or cannot take a forced turn; nothing changed.
     Refused,
     /// The partition was split, and does not own all that the command is for; nothing changed.
@@ -56,6 +58,17 @@ pub enum Reply {
         /// Number of the last message received from that partition.
         through: u64,
     },
+}
+
+/// The reason why an instance rejects a client's event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventObstacle {
+    /// It has ended with this status, and has not failed.
+    Ended(Status),
+    /// The event is addressed to an execution that is not the current one.
+    OtherExecution,
+    /// It has failed, and has no room for more [late events](crate::LateEvents).
+    Full,
 }
 
 /// A hint for the leader.

@@ -31,7 +31,7 @@ use crate::query::EntityView;
 pub const CRON_ENTITY: &str = "longhaul.cron";
 
 /// The signal that answers [`CheckInstance`](crate::message::MessageBody::CheckInstance) if the instance has not ended. Its input
-/// is the instance ID.
+/// is the instance ID. A run also sends it to its schedule when it is rewound or restarted.
 pub const INSTANCE_OPEN: &str = "instance-open";
 
 /// The same if the instance has ended or does not exist.
@@ -41,6 +41,24 @@ pub const INSTANCE_ENDED: &str = "instance-ended";
 #[must_use]
 pub fn is_built_in(id: &InstanceId) -> bool {
     id.entity_name() == Some(CRON_ENTITY)
+}
+
+/// Returns the ID of the schedule whose runs have IDs like this one: the schedule's ID, followed by a due time or by the time of a
+/// manual run.
+#[must_use]
+pub fn schedule_of_run(instance: &str) -> Option<&str> {
+    const SHAPES: [&str; 2] = [
+        "-0000-00-00T00:00:00Z",
+        "-0000-00-00T00:00:00.0000000+00:00",
+    ];
+    SHAPES.into_iter().find_map(|shape| {
+        let (schedule, time) =
+            instance.split_at_checked(instance.len().checked_sub(shape.len())?)?;
+        let found = time
+            .chars()
+            .map(|it| if it.is_ascii_digit() { '0' } else { it });
+        (found.eq(shape.chars()) && !schedule.is_empty()).then_some(schedule)
+    })
 }
 
 /// One entity. Its key's id is `@name@key`.

@@ -6,7 +6,7 @@
 //! RUNNING       any              grows     none           committed turns
 //! SUSPENDED     any              grows     none           resume or terminate (other messages wait)
 //! FAILED        late messages    sealed    set            start again, rewind, purge
-//! other ends    late results     sealed    set            start again, reopen, purge
+//! other ends    late messages    sealed    set            start again, reopen, purge
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,7 @@ pub use longhaul_types::Status;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
 use crate::history::History;
+use crate::lineage::Lineage;
 use crate::lists::{Map, Queue};
 use crate::removed::Rewinds;
 
@@ -105,6 +106,8 @@ pub struct Instance {
     pub timers: Map<Timer>,
     /// Children of this execution without a result.
     pub children: Map<Child>,
+    /// Its origin and its other open children; `None` if there is nothing to record.
+    pub lineage: Option<Box<Lineage>>,
     /// Critical sections that were requested and not left, by id.
     pub locks: BTreeMap<Arc<str>, SectionLocks>,
     /// Committed history of this generation.
@@ -116,36 +119,48 @@ pub struct Instance {
     /// Whether a turn is due even if the inbox is empty, because a rewound execution has not been replayed yet, or a client has asked
     /// for a replay.
     pub replay_pending: bool,
-    /// The external events that a failed instance has not processed. All zero in any other state.
+    /// The external events that an instance has not processed before its end. All zero while it is live.
     pub late_events: LateEvents,
     /// The work that a rewound execution has yet to take over; `None` if there is none.
     pub handover: Option<Box<Handover>>,
 }
 
-/// Counts of the external events that were waiting when an instance failed, or arrived afterwards.
+/// Counts of the external events that were waiting when an instance ended, or arrived afterwards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LateEvents {
     /// Number of events that are kept in the inbox for a rewind.
     pub kept: u64,
     /// Their encoded size.
     pub bytes: u64,
-    /// Number of events that were dropped because of the limits.
+    /// Number of events that the limits have dropped, without [`longhaul_types::Feature::AcknowledgedEvents`].
     pub dropped: u64,
 }
 
 impl LateEvents {
-    /// Maximum number of events that are kept. All replicas must agree on it, so another value needs a [`longhaul_types::Feature`].
+    /// Number of events up to which clients can add more, and which one command has in memory. All replicas must agree on it, so
+    /// another value needs a [`longhaul_types::Feature`].
     pub const COUNT_MAX: u64 = 5_000;
-    /// Maximum size of these events. Another value also needs a feature.
+    /// The same for the size of these events. Another value also needs a feature.
     pub const BYTES_MAX: u64 = 16 << 20;
 
-    /// Counts an event of this size, and returns whether it is kept. Once one is dropped, so are all later ones, so that the
-    /// orchestrator never sees a gap among them.
+    /// Returns whether another event of this size is within the limits.
+    #[must_use]
+    pub fn has_room_for(&self, bytes: usize) -> bool {
+        self.kept < Self::COUNT_MAX && self.bytes + bytes as u64 <= Self::BYTES_MAX
+    }
+
+    /// Counts an event of this size as kept, regardless of the limits.
+    pub(crate) fn add(&mut self, bytes: usize) {
+        self.kept += 1;
+        self.bytes += bytes as u64;
+    }
+
+    /// Counts an event of this size, and returns whether it is within the limits. Once one is not, neither are the later ones, so
+    /// that there is no gap among the first events.
     pub(crate) fn admit(&mut self, bytes: usize) -> bool {
-        let bytes = self.bytes + bytes as u64;
-        let fits = self.dropped == 0 && self.kept < Self::COUNT_MAX && bytes <= Self::BYTES_MAX;
+        let fits = self.dropped == 0 && self.has_room_for(bytes);
         if fits {
-            (self.kept, self.bytes) = (self.kept + 1, bytes);
+            self.add(bytes);
         } else {
             self.dropped += 1;
         }
@@ -175,6 +190,8 @@ pub struct Withdrawn {
     pub event: Bytes,
     /// The encoded event with its result, if it has succeeded.
     pub result: Option<Bytes>,
+    /// Whether the worker decided it after a termination. That has used up action ids, so the replay gives it another one.
+    pub follows_termination: bool,
 }
 
 /// The key by which the result of an activity or an entity call refers to its request.
@@ -216,6 +233,8 @@ pub struct ParentLink {
     pub instance: InstanceId,
     /// The parent's execution that started the child.
     pub execution: ExecutionId,
+    /// The parent's [origin](Instance::origin); `None` without [`longhaul_types::Feature::Descendants`].
+    pub origin: Option<ExecutionId>,
     /// Action id of the parent's createSubOrchestration.
     pub task_id: i32,
     /// The parent's number for this child: [`Instance::children`].

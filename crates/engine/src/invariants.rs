@@ -5,6 +5,7 @@ use longhaul_types::limits;
 use crate::commands::rewind::late;
 use crate::entity::{Entity, Queued};
 use crate::instance::{Hold, InboxKind, InboxMessage, Instance, LateEvents, Status};
+use crate::lineage::{DetachedState, Lineage};
 use crate::lists::Queue;
 
 /// A broken invariant.
@@ -22,6 +23,18 @@ const QUEUE_RULE: &str = "a queue with rows has entries in them, and in its reco
 fn is_well_formed<T>(queue: &Queue<T>) -> bool {
     let spilled = queue.spilled.as_ref();
     spilled.is_none_or(|it| it.counts.all > 0 && !it.rows.is_empty() && !queue.head.is_empty())
+}
+
+fn counts_open_children(lineage: &Lineage) -> bool {
+    let inline = lineage.detached.inline.values();
+    let open = inline
+        .filter(|it| it.state != DetachedState::Closed)
+        .count() as u64;
+    (open..=open + lineage.detached.spilled).contains(&lineage.all_open())
+        && lineage.replaced.iter().all(|it| it.open > 0)
+        && lineage
+            .replaced
+            .is_sorted_by(|a, b| a.seqs.end <= b.seqs.start)
 }
 
 /// Checks one entity.
@@ -80,15 +93,11 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         instance.timers.inline.keys().next_back(),
         instance.children.inline.keys().next_back(),
     ];
-    let has_failed = instance.status == Status::Failed;
     let is_event = |it: &&InboxMessage| late::is_raised(&it.event);
-    let is_late = |it: &InboxMessage| late::is_success(&it.event) || (has_failed && is_event(&it));
-    let counts_late_events = if has_failed {
+    let is_late = |it: &InboxMessage| late::is_success(&it.event) || is_event(&it);
+    let counts_late_events = if terminal {
         let inline = instance.inbox.head.iter().filter(is_event).count() as u64;
-        let LateEvents { kept, bytes, .. } = instance.late_events;
-        (inline..=inline + instance.inbox.spilled_counts().all).contains(&kept)
-            && kept <= LateEvents::COUNT_MAX
-            && bytes <= LateEvents::BYTES_MAX
+        (inline..=inline + instance.inbox.spilled_counts().all).contains(&instance.late_events.kept)
     } else {
         instance.late_events == LateEvents::default()
     };
@@ -100,7 +109,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         .iter()
         .map(|run| run.len() as u64)
         .sum();
-    let rules: [(&'static str, &'static str, bool); 14] = [
+    let rules: [(&'static str, &'static str, bool); 15] = [
         (
             "INV-1",
             "an instance has a completion time exactly if it has ended",
@@ -108,7 +117,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-2",
-            "an ended instance has no timers or children, and no messages but late results, and the late events of a failed one",
+            "an ended instance has no timers or children, and no messages but late results and late events",
             !terminal
                 || (instance.inbox.head.iter().all(is_late)
                     && instance.timers.is_empty()
@@ -116,7 +125,7 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-16",
-            "only a failed instance has late events; they are counted, and within the limits",
+            "only an ended instance has late events, and they are counted",
             counts_late_events,
         ),
         (
@@ -147,12 +156,13 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
         ),
         (
             "INV-5",
-            "targeted messages are for the current execution",
+            "targeted messages are for the current execution, except for external events that a rewind has left in place",
             instance.inbox.head.iter().all(|message| {
                 message
                     .execution
                     .as_ref()
                     .is_none_or(|it| *it == instance.execution)
+                    || (instance.rewound && is_event(&message))
             }),
         ),
         ("INV-15", QUEUE_RULE, is_well_formed(&instance.inbox)),
@@ -179,6 +189,11 @@ pub fn check(instance: &Instance) -> Result<(), Violation> {
                     && it.kept.len() <= limits::RECORDED_REWINDS_MAX
                     && it.bytes() <= limits::REMOVED_BYTES_MAX
             }),
+        ),
+        (
+            "INV-20",
+            "open detached children are counted, and a replaced instance is kept only for such children",
+            instance.lineage.as_deref().is_none_or(counts_open_children),
         ),
         (
             "INV-8",

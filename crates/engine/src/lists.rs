@@ -24,6 +24,7 @@ use crate::blobs::Tombstone;
 use crate::entity::{Queued, Scheduled};
 use crate::instance::{Activity, Child, InboxMessage, Instance, Timer};
 use crate::key::InstanceKey;
+use crate::lineage::Detached;
 use crate::tables::{TableFault, Tables};
 
 /// A list of a record. The numbers are part of the keys of rows, and are never reused.
@@ -52,11 +53,13 @@ pub enum List {
     Tombstones = 10,
     /// Blobs that are never deleted, by the hash of their reference.
     KeptBlobs = 11,
+    /// [`crate::lineage::Lineage::detached`].
+    Detached = 12,
 }
 
 impl List {
     /// All lists, in the order of their numbers.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Inbox,
         Self::Activities,
         Self::Timers,
@@ -68,6 +71,7 @@ impl List {
         Self::Scheduled,
         Self::Tombstones,
         Self::KeptBlobs,
+        Self::Detached,
     ];
 }
 
@@ -86,6 +90,8 @@ pub enum ListRow {
     Timer(Timer),
     /// A child.
     Child(Child),
+    /// A child that is not awaited.
+    Detached(Detached),
     /// An operation that is not due.
     Scheduled(Scheduled),
     /// A blob to delete or to keep.
@@ -135,6 +141,7 @@ pub(crate) fn remove_all(tables: &mut dyn Tables, key: &InstanceKey) -> Result<(
     queue::clear::<InboxMessage>(tables, key)?;
     map::clear::<Activity>(tables, key)?;
     map::clear::<Timer>(tables, key)?;
+    map::clear::<Detached>(tables, key)?;
     map::clear::<Child>(tables, key)
 }
 
@@ -144,8 +151,12 @@ pub(crate) fn has_rows(instance: &Instance) -> bool {
         instance.activities.spilled,
         instance.timers.spilled,
         instance.children.spilled,
+        instance
+            .lineage
+            .as_ref()
+            .map_or(0, |it| it.detached.spilled),
     ];
-    instance.inbox.spilled.is_some() || maps != [0; 3]
+    instance.inbox.spilled.is_some() || maps != [0; 4]
 }
 
 /// Moves what an instance's activities, timers and children have beyond the limit into rows.

@@ -35,6 +35,8 @@ pub enum MessageBody {
         /// The child's result.
         end: ChildEnd,
     },
+    /// A child tells its parent whether it is [open](crate::lineage). Needs [`longhaul_types::Feature::Descendants`].
+    ChildReport(Box<ChildReport>),
     /// End the target.
     Terminate {
         /// Output of the ended instance.
@@ -93,6 +95,19 @@ pub enum MessageBody {
     },
 }
 
+/// The report of a child that its parent may not await.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChildReport {
+    /// The child.
+    pub child: InstanceId,
+    /// The parent's execution that its link names.
+    pub execution: ExecutionId,
+    /// The parent's number for the child.
+    pub seq: u64,
+    /// The parent's origin if the child is open; `None` if it is closed.
+    pub open_under: Option<ExecutionId>,
+}
+
 /// A call that had no result when its orchestration was rewound.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckedCall {
@@ -124,6 +139,8 @@ pub struct RewindChild {
     pub undo: Undo,
     /// Whether a terminated child continues where it was stopped.
     pub reopen: bool,
+    /// Whether the child drops the external events that it has kept.
+    pub drop_kept_events: bool,
 }
 
 /// How a child ended.

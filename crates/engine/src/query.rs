@@ -11,6 +11,7 @@ use bytes::Bytes;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use crate::instance::Status;
+use crate::view::InstanceView;
 
 /// A set of statuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +97,17 @@ pub struct InstanceFilter {
     pub created: Span,
     /// Beginning of the id, compared byte by byte.
     pub id_prefix: String,
+}
+
+impl InstanceFilter {
+    /// Returns whether an instance matches.
+    #[must_use]
+    pub fn admits(&self, view: &InstanceView) -> bool {
+        view.key.hub == self.hub
+            && self.statuses.contains(view.status)
+            && self.created.contains(view.created_at)
+            && view.key.id.as_str().starts_with(&self.id_prefix)
+    }
 }
 
 /// Selects ended instances of a hub.

@@ -18,7 +18,7 @@ pub use crate::commands::rewind::plan::{
     Before, Condition, OverdueTimer, Repeat, RewindPlan, plan, plan_restart,
 };
 pub use crate::commands::rewind::steps::{Step, StepOutcome, steps};
-pub use crate::commands::rewind::undoable::Undoable;
+pub use crate::commands::rewind::undoable::{Compensation, Undoable};
 use crate::instance::{LateEvents, Status};
 
 /// The options of a rewind. By default, only a failed instance is rewound, and only the steps that failed it run again.
@@ -30,6 +30,8 @@ pub struct RewindOptions {
     pub reopen: bool,
     /// The rewind is refused unless this is the instance's execution. This makes it safe to repeat a request at any later time.
     pub if_execution: Option<ExecutionId>,
+    /// Whether the instance and its rewound descendants drop the external events that they have kept, instead of getting them.
+    pub drop_kept_events: bool,
 }
 
 /// The step from which an instance runs again.
@@ -75,7 +77,7 @@ pub struct Subject {
     pub events: Vec<Bytes>,
     /// The work that has outlived its execution.
     pub leftovers: Leftovers,
-    /// The external events that it has kept for a rewind, or dropped.
+    /// The external events that it has kept for a rewind.
     pub late_events: LateEvents,
 }
 
@@ -83,12 +85,21 @@ impl RewindOptions {
     /// Returns the feature that the cluster needs for these options.
     #[must_use]
     pub fn feature(&self) -> Option<Feature> {
+        if self.drop_kept_events {
+            return Some(Feature::AcknowledgedEvents);
+        }
         let from = self.from.as_ref();
         let is_refined = from.is_some_and(|it| it.call.is_some() || it.drop_events);
         match is_refined || self.reopen || self.if_execution.is_some() {
             true => Some(Feature::RewindOptions),
             false => from.map(|_| Feature::RewindFromStep),
         }
+    }
+
+    /// Returns whether the instance itself drops the external events that it has kept.
+    #[must_use]
+    pub fn drops_late_events(&self) -> bool {
+        self.drop_kept_events || self.from.as_ref().is_some_and(|it| it.drop_events)
     }
 }
 

@@ -36,7 +36,7 @@ impl Seal {
         }
     }
 
-    /// Returns why a command has no effect, if it has none. Splits go on, because they change no instance.
+    /// Returns why a command has no effect, if it has none. Splits and exports go on, because they change no instance.
     #[must_use]
     pub fn refusal(self, command: &Command) -> Option<&'static str> {
         let reason = self.reason()?;
@@ -44,6 +44,7 @@ impl Seal {
             Command::Once { command, .. } => self.refusal(command),
             Command::Seal(_)
             | Command::NoteUpload(_)
+            | Command::AdvanceHorizon { .. }
             | Command::RaiseFeatureLevel(_)
             | Command::Route(_)
             | Command::Split { .. } => None,

@@ -361,6 +361,7 @@ mod tests {
             replay_pending: false,
             late_events: Default::default(),
             handover: None,
+            lineage: None,
             answered: 0,
             dialect: Dialect::default(),
         }
@@ -378,6 +379,7 @@ mod tests {
 
     fn child() -> Instance {
         let parent = ParentLink {
+            origin: None,
             instance: InstanceId::trusted("p"),
             execution: ExecutionId::new("e"),
             task_id: 1,

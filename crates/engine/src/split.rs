@@ -3,7 +3,7 @@
 //! | what | rule |
 //! |---|---|
 //! | commands | One for a key outside the range gets [`Reply::Moved`], and has no effect. |
-//! | request ids, clock, settings | Both halves get them. |
+//! | request ids, clock, horizon, settings | Both halves get them. |
 //! | messages from the parent | Both halves deliver those in the outbox: see [`crate::outbox`]. |
 //! | messages to the parent | Both halves go on from the numbers received. They refuse deliveries for the whole range. The sender then copies its lane for the child, with the same numbers. Each half counts all messages, and takes its own. |
 //!
@@ -158,6 +158,7 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::RaiseFeatureLevel(_)
         | Command::Blobs { .. }
         | Command::NoteUpload(_)
+        | Command::AdvanceHorizon { .. }
         | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. } => return None,

@@ -7,6 +7,7 @@ use longhaul_types::{ExecutionId, HashRange, HubId, PartitionId, PartitionMap, T
 
 use crate::FeatureLevel;
 use crate::entity::Entity;
+use crate::horizon::Horizon;
 use crate::instance::Instance;
 use crate::key::InstanceKey;
 use crate::lists::{InlineLimit, List, ListRow};
@@ -53,6 +54,8 @@ pub struct PartitionState {
     pub seal: Seal,
     /// The progress of the continuous backup, if there ever was one.
     pub upload: Option<UploadMark>,
+    /// The time before which no further instance ends.
+    pub horizon: Horizon,
 }
 
 impl PartitionState {
@@ -72,6 +75,7 @@ impl PartitionState {
             tombstones: 0,
             seal: Seal::Open,
             upload: None,
+            horizon: Horizon::default(),
         }
     }
 

@@ -55,7 +55,7 @@ pub fn decide(
     } else {
         // The action that ends the execution is applied last, regardless of its position. If there are several, the
         // one that was decided first counts. Only its id tells, because Go sends its actions in random order.
-        let (endings, others): (Vec<_>, Vec<_>) = answer
+        let (endings, mut others): (Vec<_>, Vec<_>) = answer
             .actions
             .into_iter()
             .partition(|it| it.action.ends_execution());
@@ -66,6 +66,13 @@ pub fn decide(
             Some(termination) => termination.instead_of(ending),
             None => ending,
         });
+        // Source: the Python, Go and .NET SDKs go on running the code with the results that follow a termination.
+        if let Some(end) = ending
+            .as_ref()
+            .filter(|it| termination.is_some() && it.action.is_terminated_end())
+        {
+            others.retain(|it| it.id <= end.id);
+        }
         let continues = |it: &Decided| matches!(it.action, Action::ContinueAsNew { .. });
         decision.continues_as_new = ending.as_ref().is_some_and(continues);
         for Decided { id, action } in others.into_iter().chain(ending) {
@@ -352,6 +359,7 @@ impl<'a> Decision<'a> {
         creation.parent = Some(Arc::new(ParentLink {
             instance: context.key.id.clone(),
             execution: context.execution.clone(),
+            origin: None,
             task_id: id,
             seq: 0,
             info,

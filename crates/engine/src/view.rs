@@ -7,6 +7,7 @@ use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
 use crate::instance::{Instance, Status, Tags};
 use crate::key::InstanceKey;
+use crate::lineage::Ties;
 
 /// The data of an `OrchestrationState`; cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub struct InstanceView {
     pub tags: Option<Arc<Tags>>,
     /// The parent's id.
     pub parent: Option<InstanceId>,
+    /// Its relation to other instances; `None` if the view comes from a node of release 0.5.
+    pub ties: Option<Ties>,
 }
 
 impl InstanceView {
@@ -91,6 +94,7 @@ impl InstanceView {
                 .parent
                 .as_ref()
                 .map(|parent| parent.instance.clone()),
+            ties: Some(Ties::of(instance)),
         }
     }
 }

@@ -41,7 +41,7 @@ impl Rights {
 }
 
 /// Records who makes a change: in the notes for the audit log, which go nowhere if the call is not logged, and in the history.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Audit {
     notes: Option<AuditNotes>,
     caller: Option<CallerName>,

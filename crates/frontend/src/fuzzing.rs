@@ -327,7 +327,8 @@ fn listing(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, Sta
         }
         Rpc::ListInstanceIds => {
             let page = from_proto::list_ids(decode(message)?, hub, key)?;
-            Asked::Ended(page.filter, token(page.listing, page.after))
+            let next = page.after.map(|it| page.listing.token(&it, key));
+            Asked::Ended(page.filter, next)
         }
         Rpc::QueryEntities => {
             let page = from_proto::entity_query(decode(message)?, hub, key)?;

@@ -15,6 +15,7 @@ mod calls;
 mod classic;
 mod config;
 mod contract;
+mod export;
 mod fast_path;
 mod from_proto;
 #[cfg(feature = "testing")]

@@ -14,7 +14,8 @@
 use std::time::Duration;
 
 use longhaul_engine::command::CreateInstance;
-use longhaul_engine::{Reply, Status as InstanceStatus};
+use longhaul_engine::rewind::Obstacle;
+use longhaul_engine::{EventObstacle, LateEvents, Reply, Status as InstanceStatus};
 use longhaul_routing::{ProposeError, ReadError};
 use longhaul_types::InstanceId;
 use tonic::metadata::MetadataValue;
@@ -23,10 +24,11 @@ use tonic::{Code, Status};
 use crate::hubs::UnknownHub;
 use crate::validation::Refusal;
 use crate::validation::fields::{
-    HUB_EXISTS, ORCHESTRATION_ID, PENDING, RESTART_STATE, REWIND_STATE, START_ID, START_REUSE,
+    EVENT_STATE, HUB_EXISTS, ORCHESTRATION_ID, PENDING, RESTART_STATE, REWIND_STATE, START_ID,
+    START_REUSE,
 };
 use crate::validation::rules::{
-    HUB_UNKNOWN, ID_TAKEN, NO_INSTANCE, NOT_ENDED, NOT_FAILED, REUSE_CONTRADICTORY,
+    FINISHED, HUB_UNKNOWN, ID_TAKEN, NO_INSTANCE, NOT_ENDED, NOT_FAILED, REUSE_CONTRADICTORY,
 };
 use crate::work_item::MalformedEvent;
 
@@ -68,12 +70,37 @@ pub(crate) fn of_reply(reply: Reply, id: &InstanceId) -> Result<(), Status> {
         Reply::ContradictoryReuse => Err(START_REUSE.refuse(&REUSE_CONTRADICTORY, "").into()),
         Reply::NotEnded(status) => Err(RESTART_STATE.refuse(&NOT_ENDED, name_of(status)).into()),
         Reply::NotFailed(status) => Err(REWIND_STATE.refuse(&NOT_FAILED, name_of(status)).into()),
+        Reply::NotRewound(Obstacle::ExecutionChanged) => Err(Status::failed_precondition(format!(
+            "instance '{id}' has changed while the rewind was being checked; look at its current state before you rewind it again"
+        ))),
+        Reply::NotRewound(_) => Err(Status::failed_precondition(rewind_not_allowed(id))),
+        Reply::NotRaised(obstacle) => Err(not_raised(obstacle, id)),
         Reply::Stale
         | Reply::Refused
-        | Reply::NotRewound(_)
         | Reply::Purged { .. }
         | Reply::Moved
         | Reply::Received { .. } => Err(fault("unexpected reply to a client's command")),
+    }
+}
+
+/// Returns the error for rewind options that do not fit an instance. The HTTP API replaces it with the reason.
+pub(crate) fn rewind_not_allowed(id: &InstanceId) -> String {
+    format!("the state of instance '{id}' does not allow this rewind")
+}
+
+fn not_raised(obstacle: EventObstacle, id: &InstanceId) -> Status {
+    match obstacle {
+        EventObstacle::Ended(status) => EVENT_STATE.refuse(&FINISHED, name_of(status)).into(),
+        EventObstacle::OtherExecution => Status::failed_precondition(format!(
+            "the event was not raised, because it names an execution of instance '{id}' that is not the current one: \
+             leave out the execution ID"
+        )),
+        EventObstacle::Full => Status::resource_exhausted(format!(
+            "the event was not raised, because instance '{id}' has failed, and accepts at most {} events or {} MiB until it \
+             is rewound: rewind it, and then send the event again",
+            LateEvents::COUNT_MAX,
+            LateEvents::BYTES_MAX >> 20
+        )),
     }
 }
 
@@ -84,7 +111,7 @@ pub(crate) fn of_propose_error(error: &ProposeError, repeat: Repeat) -> Status {
             Status::unavailable(format!("nothing was changed, try again: {why}"))
         }
         (ProposeError::Overloaded, _) => overloaded(),
-        (ProposeError::MemoryFull(why), _) => {
+        (ProposeError::NoRoom(why), _) => {
             Status::resource_exhausted(format!("nothing was changed: {why}"))
         }
         (ProposeError::Full { pending, max }, _) => PENDING.full(*pending, *max).into(),
@@ -238,6 +265,21 @@ mod tests {
                 Code::FailedPrecondition,
                 "not allowed while the orchestration instance is completed",
             ),
+            (
+                Reply::NotRaised(EventObstacle::Ended(InstanceStatus::Completed)),
+                Code::FailedPrecondition,
+                "instance is completed",
+            ),
+            (
+                Reply::NotRaised(EventObstacle::OtherExecution),
+                Code::FailedPrecondition,
+                "leave out the execution ID",
+            ),
+            (
+                Reply::NotRaised(EventObstacle::Full),
+                Code::ResourceExhausted,
+                "at most 5000 events or 16 MiB",
+            ),
             (Reply::Stale, Code::Internal, FAULT_PREFIX),
             (Reply::Refused, Code::Internal, FAULT_PREFIX),
             (Reply::Received { through: 1 }, Code::Internal, FAULT_PREFIX),
@@ -252,7 +294,7 @@ mod tests {
 
     #[test]
     fn only_what_may_be_repeated_is_unavailable() {
-        use ProposeError::{Full, MemoryFull, NotApplied, Overloaded, Unknown};
+        use ProposeError::{Full, NoRoom, NotApplied, Overloaded, Unknown};
         let full = || Full { pending: 7, max: 5 };
         let full_disk = |waits| ProposeError::DiskFull {
             disk: "the disk that holds /data is full".into(),
@@ -274,7 +316,7 @@ mod tests {
             (full(), Repeat::Doubles, Code::ResourceExhausted),
             (Overloaded, Repeat::Doubles, Code::Unavailable),
             (
-                MemoryFull("no memory".into()),
+                NoRoom("no memory".into()),
                 Repeat::Doubles,
                 Code::ResourceExhausted,
             ),

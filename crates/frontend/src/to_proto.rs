@@ -142,6 +142,7 @@ mod tests {
             custom_status: None,
             tags: None,
             parent: None,
+            ties: None,
         }
     }
 

@@ -108,6 +108,7 @@ fn bare_creation() -> Creation {
 
 fn full_creation() -> Creation {
     let link = ParentLink {
+        origin: None,
         instance: InstanceId::trusted("parent"),
         execution: ExecutionId::new("p".repeat(32)),
         task_id: 4,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context;
 use longhaul_config::Config;
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_node::peer_port;
 use longhaul_partition::Clock;
 use longhaul_peer::{TlsError, TlsFiles, WatchedFiles, authorities, certificates};
@@ -83,7 +83,7 @@ impl CertificateWatch {
             findings.extend(refused.lock().as_ref().map(|reason| {
                 finding(
                     Severity::Warning,
-                    "certificate-not-reloaded",
+                    FindingKind::CertificateNotReloaded,
                     phrase!(
                         "the changed files of {key} cannot be used, so the old certificate is still in use: {reason}",
                         key,

@@ -19,9 +19,9 @@ use crate::caller_trace::CallerTrace;
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, to_hub};
 
-/// How long a termination waits for a worker while it needs one, and how often it checks.
+/// How long a termination waits for the descendants, or for a worker while it needs one, and how often it checks.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
-const END_POLL: Duration = Duration::from_millis(50);
+const END_POLL: Duration = Duration::from_millis(10);
 
 /// Every method returns the error of the gRPC service as a [`Refusal`].
 impl Dashboard {
@@ -88,7 +88,8 @@ impl Dashboard {
         Ok(())
     }
 
-    /// Ends an instance without a worker, and returns when it has ended. `output` must be JSON.
+    /// Ends an instance without a worker, and returns when it has ended. Also waits briefly for its descendants, so that a purge can
+    /// follow. `output` must be JSON.
     pub(crate) async fn end(
         &self,
         hub: &str,
@@ -107,14 +108,18 @@ impl Dashboard {
             .metadata_mut()
             .insert(TERMINATE_AT_ONCE_HEADER, MetadataValue::from_static("1"));
         self.calls().terminate_instance(request).await?;
-        // During an upgrade, a worker still has to end it.
         let until = Instant::now() + END_TIMEOUT;
-        while self
+        while let Some(view) = self
             .look_up(key)
             .await?
-            .is_some_and(|it| !it.status.is_terminal() && Some(it.created_at) == before)
+            .filter(|it| Some(it.created_at) == before)
         {
-            if Instant::now() >= until {
+            let is_late = Instant::now() >= until;
+            if view.status.is_terminal() && (is_late || !recursive || !view.has_left_work()) {
+                break;
+            }
+            // During an upgrade, a worker still has to end it.
+            if is_late {
                 return Err(Refusal::new(
                     ErrorCode::Unavailable,
                     "the termination is stored, but the instance has not ended, because no worker has run its last turn",

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use longhaul_http_types::{AGENT_PREFIX, AgentMessage, Payload, Tokens, ToolCall};
+use longhaul_http_types::{AGENT_PREFIX, AgentMessage, JsonPart, Payload, Tokens, ToolCall};
 use serde_json::{Value, json};
 
 use crate::render::{self, Cut};
@@ -33,11 +33,14 @@ pub(crate) fn name(entity: &str) -> &str {
 
 /// Returns the messages in a state, the oldest first; `None` if it is not a conversation.
 pub(crate) fn messages(state: &[u8]) -> Option<Vec<AgentMessage>> {
+    let texts = JsonPart::of(state)
+        .field("data")
+        .field("conversationHistory");
     let state: Value = serde_json::from_slice(state).ok()?;
     let history = state["data"]["conversationHistory"].as_array()?;
     let mut reader = Reader::default();
-    for entry in history {
-        reader.read(entry);
+    for (entry, text) in history.iter().zip(texts.items()) {
+        reader.read(entry, text);
     }
     let results = state["data"]["terminalResults"]
         .as_object()
@@ -62,16 +65,18 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads a request or a response.
-    fn read(&mut self, entry: &'a Value) {
+    /// Reads a request or a response. Payloads are taken from its `text`, which has their exact numbers.
+    fn read(&mut self, entry: &'a Value, text: JsonPart<'_>) {
         let first = self.messages.len();
-        for stored in items(&entry["messages"]) {
+        for (stored, text) in items(&entry["messages"]).zip(text.field("messages").items()) {
             self.messages.push(AgentMessage {
                 role: stored["role"].as_str().unwrap_or_default().to_owned(),
                 at: entry["createdAt"].as_str().and_then(|it| it.parse().ok()),
                 ..AgentMessage::default()
             });
-            items(&stored["contents"]).for_each(|content| self.add(content));
+            for (content, text) in items(&stored["contents"]).zip(text.field("contents").items()) {
+                self.add(content, text);
+            }
             // The results of tools are shown with their calls.
             self.messages.pop_if(|it| {
                 it.text.is_none()
@@ -92,7 +97,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Adds a content to the last message.
-    fn add(&mut self, content: &'a Value) {
+    fn add(&mut self, content: &'a Value, text: JsonPart<'_>) {
         let last = self.messages.len() - 1;
         let (kind, call_id) = (
             content["$type"].as_str().unwrap_or("unknown"),
@@ -101,7 +106,7 @@ impl<'a> Reader<'a> {
         if kind == "functionResult"
             && let Some((message, call)) = call_id.and_then(|id| self.open_calls.remove(id))
         {
-            self.messages[message].calls[call].result = payload(&content["result"]);
+            self.messages[message].calls[call].result = payload(text.field("result"));
             return;
         }
         let message = &mut self.messages[last];
@@ -115,7 +120,7 @@ impl<'a> Reader<'a> {
                     .extend(call_id.map(|id| (id, (last, message.calls.len()))));
                 message.calls.push(ToolCall {
                     name: content["name"].as_str().unwrap_or_default().to_owned(),
-                    arguments: payload(&content["arguments"]),
+                    arguments: payload(text.field("arguments")),
                     result: None,
                 });
             }
@@ -154,12 +159,9 @@ fn error(code: &Value, message: &Value) -> String {
 }
 
 /// Converts arguments or a result, which are stored as JSON or as text.
-fn payload(value: &Value) -> Option<Payload> {
-    let text = match value {
-        Value::Null => return None,
-        Value::String(text) => text.clone(),
-        value => value.to_string(),
-    };
+fn payload(json: JsonPart<'_>) -> Option<Payload> {
+    let json = Some(json.text()).filter(|it| it != "null")?;
+    let text = render::unquoted(&json);
     Some(render::payload(text.as_bytes(), Cut::SHORT, || None))
 }
 
@@ -254,5 +256,16 @@ mod tests {
             Vec::from_iter(found.into_iter().map(|it| it.other_contents)),
             [["unknown"]]
         );
+    }
+
+    #[test]
+    fn the_numbers_in_a_call_are_exact() {
+        let state = r#"{"data":{"conversationHistory":[{"messages":[{"contents":[
+            {"$type":"functionCall","callId":"1","arguments":{"wei": 25000000000000000001}},
+            {"$type":"functionResult","callId":"1","result":1.234567890123456789}]}]}]}}"#;
+        let messages = messages(state.as_bytes()).expect("a conversation");
+        let shown = serde_json::to_string(&messages[0].calls[0]).expect("JSON");
+        assert!(shown.contains(":25000000000000000001}"), "{shown}");
+        assert!(shown.contains("1.234567890123456789"), "{shown}");
     }
 }

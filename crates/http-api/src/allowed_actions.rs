@@ -4,6 +4,7 @@
 use longhaul_engine::InstanceView;
 use longhaul_http_types::{ActionPermit, Actions, BatchAction, ErrorCode, Status};
 use longhaul_partition::Inspection;
+use longhaul_types::Feature;
 
 use crate::refusal::Refusal;
 use crate::render;
@@ -83,6 +84,16 @@ pub(crate) fn of(status: Status) -> Actions {
             false => ActionPermit::no("it has not finished; terminate it first"),
         },
     }
+}
+
+/// Returns the permits for an instance, which can still be terminated after it has finished if it has left work. `status` is that of
+/// [`status`].
+pub(crate) fn of_instance(dashboard: &Dashboard, view: &InstanceView, status: Status) -> Actions {
+    let mut actions = of(status);
+    if view.has_left_work() && dashboard.router().has(Feature::Descendants) {
+        actions.terminate = ActionPermit::yes();
+    }
+    actions
 }
 
 /// Returns whether a batch job may apply `action` to an instance with this status. Unlike a single restart, a batch

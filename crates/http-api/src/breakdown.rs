@@ -175,6 +175,7 @@ mod tests {
             custom_status: None,
             tags: None,
             parent: None,
+            ties: None,
         }
     }
 

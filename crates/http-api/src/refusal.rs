@@ -118,6 +118,18 @@ impl IntoResponse for Refusal {
     }
 }
 
+impl Refusal {
+    /// Converts the error of a start. If the ID is taken, `hint` replaces the advice, which is meant for SDKs.
+    pub(crate) fn of_start(status: Status, hint: &'static str) -> Self {
+        match (status.code(), status.message().rsplit_once(": ")) {
+            (Code::AlreadyExists, Some((cause, _))) => {
+                Self::new(ErrorCode::AlreadyExists, cause).hint(hint)
+            }
+            _ => status.into(),
+        }
+    }
+}
+
 impl From<Status> for Refusal {
     fn from(status: Status) -> Self {
         let code = match status.code() {
@@ -161,9 +173,9 @@ impl From<ProposeError> for Refusal {
             ProposeError::NotApplied(_) | ProposeError::Overloaded | ProposeError::Unknown(_) => {
                 ErrorCode::Unavailable
             }
-            ProposeError::MemoryFull(_)
-            | ProposeError::Full { .. }
-            | ProposeError::DiskFull { .. } => ErrorCode::TooManyRequests,
+            ProposeError::NoRoom(_) | ProposeError::Full { .. } | ProposeError::DiskFull { .. } => {
+                ErrorCode::TooManyRequests
+            }
             ProposeError::Lost => ErrorCode::Internal,
         };
         Self::new(code, error.to_string())

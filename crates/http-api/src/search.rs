@@ -98,7 +98,7 @@ fn missing(pages: &[SearchPage], order: Order, direction: Direction, limit: usiz
 }
 
 /// Number of matching instances that are counted for a response.
-const COUNTED_MAX: usize = 20_000;
+pub(crate) const COUNTED_MAX: usize = 20_000;
 /// Number of instances that [`visit`] reads at once.
 const VISITED_AT_ONCE: usize = 1_000;
 
@@ -233,6 +233,7 @@ mod tests {
             custom_status: None,
             tags: None,
             parent: None,
+            ties: None,
         }
     }
 

@@ -108,6 +108,16 @@ pub trait Hubs: Send + Sync + 'static {
     /// Returns how long ended instances of a task hub are kept.
     fn retention(&self, hub: HubId) -> RetentionAges;
 
+    /// Returns how long they would be kept after a change.
+    ///
+    /// # Errors
+    /// The change is invalid.
+    fn retention_after(
+        &self,
+        name: &HubName,
+        change: &longhaul_http_types::HubChange,
+    ) -> Result<RetentionAges, HubRefusal>;
+
     /// Whether task hubs are created on first use.
     fn is_dynamic(&self) -> bool;
 

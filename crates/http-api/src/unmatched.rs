@@ -25,21 +25,22 @@ pub(crate) enum Report {
     Misspelled,
 }
 
-/// Sets [`Term::unmatched`] in the terms of a filter. `selected` are some of the instances that it selects.
+/// Sets [`Term::unmatched`] in the terms of a filter. `selected` are some of the instances that it selects. Returns the first
+/// warning about an exclusion for which another spelling matches.
 pub(crate) async fn check(
     router: &Router,
     (hub, filter): (HubId, &Filter),
     selected: &[InstanceView],
     report: Report,
     terms: &mut [Term],
-) {
+) -> Option<String> {
     let mut exclusions = filter.exclusions(selected);
     exclusions.retain(|it| report == Report::All || !it.respelled.is_empty());
     exclusions.truncate(CHECKED_MAX);
     if exclusions.is_empty() {
-        return;
+        return None;
     }
-    let rest = filter.without_exclusions();
+    let (rest, mut misspelled) = (filter.without_exclusions(), None);
     let checking = async {
         for exclusion in exclusions {
             let is_matched = matches(router, hub, &rest, &exclusion.term).await;
@@ -65,6 +66,9 @@ pub(crate) async fn check(
             let written = excerpt::of(&exclusion.term);
             let text =
                 format!("`{written}` excludes none of the selected instances{checked}{advice}");
+            if helps && misspelled.is_none() {
+                misspelled = Some(text.clone());
+            }
             if let Some(term) = terms.get_mut(exclusion.position) {
                 term.unmatched = Some(match term.unmatched.take() {
                     Some(earlier) => format!("{earlier}; {text}"),
@@ -76,6 +80,7 @@ pub(crate) async fn check(
     if tokio::time::timeout(TIMEOUT, checking).await.is_err() {
         tracing::debug!("checking the exclusions of a filter took too long; some are unchecked");
     }
+    misspelled
 }
 
 /// Returns whether a negated term excludes an instance that a filter selects; `None` if the search fails or stops early.

@@ -142,7 +142,7 @@ impl AttentionReason {
         let name = Phrase::name(name);
         match self {
             Self::Suspended => phrase!("{name} is suspended", name),
-            Self::Held => phrase!("{name} is held because of a code mismatch", name),
+            Self::Held => phrase!("{name} is held", name),
             Self::Parked => phrase!("{name} is parked", name),
             Self::Refused => phrase!("workers abandon or lose {name}", name),
             Self::Retrying => phrase!("{name} keeps failing", name),
@@ -160,7 +160,8 @@ impl AttentionReason {
         match self {
             Self::Suspended => "resume them".into(),
             Self::Held => phrase!(
-                "roll back the deployment or start a worker whose code matches {name}, and the instances continue",
+                "roll back the deployment or start a worker whose code matches {name}, and the instances continue; if it \
+                 is an entity, `longhaul instance why` shows the cause",
                 name,
             ),
             Self::Parked => phrase!(

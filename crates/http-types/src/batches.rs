@@ -86,8 +86,12 @@ pub struct BatchRequest {
     pub call: Option<u32>,
     /// Like `call`, but selects the last call with that name that failed.
     pub failed_call: Option<bool>,
-    /// With `rewind` and `from`: whether to remove the external events that arrived after that step. Default: `false`.
+    /// With `rewind`: whether to drop the late events instead of delivering them. With `from`, also removes the external events that
+    /// arrived after that step. Default: `false`.
     pub drop_events: Option<bool>,
+    /// With `rewind`: whether to run only the failed steps again even if the code went on after the failure. Set this if those later
+    /// steps undid nothing. Cannot be combined with `from`. Default: `false`.
+    pub only_failed: Option<bool>,
     /// With `rewind`: whether completed and terminated instances can be rewound. A completed one also needs `from`. A filter must
     /// name the status, as in `status:terminated`. Default: `false`.
     pub reopen: Option<bool>,
@@ -156,8 +160,10 @@ pub struct Batch {
     pub call: Option<u32>,
     /// For `rewind`: `true` if the job starts from the last failed call of `from`.
     pub failed_call: Option<bool>,
-    /// For `rewind`: `true` if the job removes the external events that arrived after that step.
+    /// For `rewind`: `true` if the job drops the late events, and those that arrived after the step `from`.
     pub drop_events: Option<bool>,
+    /// For `rewind`: `true` if the job runs only the failed steps again even if the code went on after the failure.
+    pub only_failed: Option<bool>,
     /// For `rewind`: `true` if the job also rewinds completed or terminated instances.
     pub reopen: Option<bool>,
     /// For `retry`: `true` if the job gives up on held work. Absent otherwise.

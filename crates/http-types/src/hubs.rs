@@ -148,6 +148,9 @@ pub struct HubChange {
     /// How to handle work that the deployed code cannot run: `fail`, or `hold` to keep it until a worker with matching code
     /// connects. Changing to `fail` also delivers the held work again, and applies its failures.
     pub on_code_mismatch: Option<String>,
+    /// Name of the task hub. Required if a shorter `retention` would delete instances immediately. Without it, the server counts
+    /// them, and rejects the request.
+    pub confirm: Option<String>,
 }
 
 /// Confirmation of a deletion.

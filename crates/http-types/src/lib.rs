@@ -16,6 +16,7 @@ mod cluster;
 mod common;
 mod comparison;
 mod entities;
+mod finding_kind;
 mod history;
 mod hubs;
 mod json_text;
@@ -64,12 +65,13 @@ pub use entities::{
     CleanRequest, Cleaned, EntitiesDeleted, Entity, EntityDeletion, FailedOperations,
     SignalRequest, StateSize,
 };
+pub use finding_kind::FindingKind;
 pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
     ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, HubSummary,
     OnCodeMismatch, Retention, RetentionAge,
 };
-pub use json_text::JsonText;
+pub use json_text::{JsonPart, JsonText};
 pub use live::{InstanceChanged, ListChanged, LiveHello, LiveOverview};
 pub use non_determinism::is_non_determinism_error;
 pub use orchestrations::{
@@ -91,12 +93,13 @@ pub use queues::{
 };
 pub use rewinds::{
     BatchRewindWarning, BatchRewinds, BatchRewoundStep, RewindChoice, RewindCondition, RewindPlan,
-    RewindWarning, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage, RewoundOutcome,
+    RewindWarning, Rewound, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage,
+    RewoundOutcome,
 };
 pub use schedules::{
-    CronPreview, CronSchedule, Schedule, ScheduleActions, ScheduleChange, ScheduleGap,
-    ScheduleOperation, ScheduleOutcome, ScheduleOverlap, ScheduleProblem, ScheduleProblemKind,
-    ScheduleRequest, ScheduleSetting, ScheduleStatus,
+    BackfillRequest, Backfilled, CronPreview, CronSchedule, Schedule, ScheduleActions,
+    ScheduleChange, ScheduleGap, ScheduleOperation, ScheduleOutcome, ScheduleOverlap,
+    ScheduleProblem, ScheduleProblemKind, ScheduleRequest, ScheduleSetting, ScheduleStatus,
 };
 pub use shell::{command_for, shell_word};
 pub use steps::{

@@ -40,7 +40,7 @@ pub struct Term {
     /// The term as readable text.
     pub label: String,
     /// Present if the term may not have been interpreted as intended. Explains how to write it
-    /// unambiguously.
+    /// unambiguously. Batch jobs reject such a term.
     pub warning: Option<String>,
     /// Present if the term is an exclusion that matches none of the instances that the other terms select. Suggests a spelling
     /// that does, if there is one. Batch plans and new batch jobs check their first 32 exclusions. The first page of a list
@@ -162,7 +162,7 @@ pub struct Orchestration {
     pub history_events: Option<u64>,
     /// Number of recorded rewinds, which the `rewinds` route lists. Absent if there are none.
     pub recorded_rewinds: Option<u32>,
-    /// External events that a failed instance has not processed. Absent if there are none.
+    /// External events that a finished instance has not processed. Absent if there are none.
     pub late_events: Option<LateEvents>,
     /// `true` on a development server that skips time while clients wait on the `completion` route. Otherwise absent.
     pub skips_time: Option<bool>,
@@ -172,14 +172,28 @@ pub struct Orchestration {
     pub cli: String,
 }
 
-/// Counts of the external events that were waiting when an instance failed, or were sent to it
-/// afterwards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+/// The external events that were waiting when an instance finished, or were sent to it afterward.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LateEvents {
-    /// Number of events that a rewind will deliver.
+    /// Number of events that are kept for a rewind.
     pub kept: u64,
-    /// Number of events that were dropped because the instance had reached its limit.
-    pub dropped: u64,
+    /// Their numbers by name. Covers at most 20 names and 5,000 events per instance.
+    #[serde(default)]
+    pub names: BTreeMap<String, u64>,
+}
+
+impl LateEvents {
+    /// Returns the sum of several sets of events; `None` if it is empty.
+    pub fn sum(all: impl IntoIterator<Item = Self>) -> Option<Self> {
+        let sum = all.into_iter().reduce(|mut sum, more| {
+            sum.kept += more.kept;
+            for (name, count) in more.names {
+                *sum.names.entry(name).or_default() += count;
+            }
+            sum
+        });
+        sum.filter(|it| it.kept > 0)
+    }
 }
 
 /// A change made to an instance from outside its code.
@@ -305,8 +319,11 @@ pub struct StartRequest {
     pub scheduled_start: Option<Time>,
     /// Tags of the instance.
     pub tags: Option<BTreeMap<String, String>>,
-    /// Whether to replace a running instance that has the same ID. By default, such a request fails
-    /// with `already_exists`. Finished instances are always replaced.
+    /// Whether to replace an instance with the same ID if it has finished. By default, the request fails
+    /// with `already_exists` for any existing instance.
+    pub replace_finished: Option<bool>,
+    /// Whether to replace an instance with the same ID even if it is running. Cannot be combined with
+    /// `replaceFinished`.
     pub replace: Option<bool>,
 }
 
@@ -350,8 +367,12 @@ pub struct ReasonRequest {
     pub call: Option<u32>,
     /// Like `call`, but selects the last call with that name that failed.
     pub failed_call: Option<bool>,
-    /// With `rewind` and `from`: whether to remove the external events that arrived after that step. Default: `false`.
+    /// With `rewind`: whether to drop the late events instead of delivering them. With `from`, also removes the external events that
+    /// arrived after that step. Default: `false`.
     pub drop_events: Option<bool>,
+    /// With `rewind`: whether to run only the failed steps again even if the code went on after the failure. Set this if those later
+    /// steps undid nothing. Cannot be combined with `from`. Default: `false`.
+    pub only_failed: Option<bool>,
     /// With `rewind`: whether completed and terminated instances can be rewound. A completed one also needs `from`. Default: `false`.
     pub reopen: Option<bool>,
     /// With `rewind`: reject the request unless this is still the instance's execution ID. Use it with `reopen`, so that a repeated
@@ -376,7 +397,8 @@ pub struct TerminateRequest {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RestartRequest {
     /// Whether the new instance gets a new ID. Default: `true`. With `false`, it replaces the old
-    /// instance, which must have ended.
+    /// instance, which must have ended. A run of a cron schedule always keeps its ID, which contains
+    /// its due time, so `true` is rejected for it.
     pub new_instance_id: Option<bool>,
 }
 

@@ -238,6 +238,10 @@ pub struct Finding {
     pub severity: Severity,
     /// Machine-readable problem type, such as `node-down`.
     pub kind: String,
+    /// Whether the cluster is unavailable because of the problem, or could be after losing another node. Never true for a problem of
+    /// an application. Absent before release 0.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affects_availability: Option<bool>,
     /// Description of the problem.
     pub what: String,
     /// `what`, split into parts. Display these instead, because the text can contain user-supplied

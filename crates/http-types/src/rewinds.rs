@@ -43,11 +43,13 @@ pub struct RewindPlan {
     /// ID of the topmost orchestration that failed along with this one. Rewinding that ancestor
     /// also rewinds this instance; otherwise, the ancestor remains failed.
     pub failed_ancestor: Option<String>,
-    /// External events that the instance and its rewound sub-orchestrations have not processed.
-    /// Absent if there are none.
+    /// External events that the instance and its rewound sub-orchestrations have not processed, and that the rewind
+    /// delivers. Absent if there are none.
     pub late_events: Option<LateEvents>,
     /// The execution that the plan is for. Send it as the rewind's `executionId` to make sure that the plan still applies.
     pub execution_id: Option<String>,
+    /// Why this rewind would give a wrong result, and the alternatives. If present, the rewind is rejected.
+    pub rejection: Option<String>,
     /// Consequences to consider before you confirm the rewind, most important first.
     #[serde(default)]
     pub warnings: Vec<RewindWarning>,
@@ -182,7 +184,7 @@ pub enum RewindCondition {
     Always,
     /// Only if the code reaches it again. Error handling is not reached if the failed step now succeeds.
     IfReached,
-    /// It was started just as the instance failed, and the rewind keeps its effect. It runs again only if the code calls it once more
+    /// It was started just as the instance ended, and the rewind keeps its effect. It runs again only if the code calls it once more
     /// after the failed step, as a `finally` block would.
     IfCalledAgain,
     /// Only if the entity has neither run it successfully nor still has it queued.
@@ -194,12 +196,17 @@ pub enum RewindCondition {
 #[serde(rename_all = "camelCase")]
 pub struct RewindWarning {
     /// Kind of warning: `parent`, `runs-nothing`, `handled`, `compensated`, `blocked`, `repeats`, `restarts`, `reopens`, `may-repeat`,
-    /// `last-turn`, `overdue-timers`, `dropped-events` or `lost-events`. Later releases may add others.
+    /// `last-turn`, `overdue-timers` or `dropped-events`. Later releases may add others.
     pub kind: String,
     /// The warning as text.
     pub text: String,
     /// `text`, split into parts.
     pub text_parts: Phrase,
+}
+
+impl RewindWarning {
+    /// The kind that says that sub-orchestrations start over. The CLI and the dashboard ask for a confirmation.
+    pub const RESTARTS: &str = "restarts";
 }
 
 /// One way to repair a failed instance with a rewind.
@@ -209,12 +216,14 @@ pub struct RewindWarning {
 pub struct RewindChoice {
     /// ID of the instance to rewind.
     pub instance_id: String,
-    /// Value for the request's `from`; absent for a plain rewind.
+    /// Value for the request's `from`.
     pub from: Option<String>,
     /// Value for the request's `call`.
     pub call: Option<u32>,
     /// `true` if that call is the one that failed. For a batch job, send `failedCall` instead of `call`.
     pub failed_call: Option<bool>,
+    /// Value for the request's `onlyFailed`.
+    pub only_failed: Option<bool>,
     /// Value for the request's `reopen`.
     pub reopen: Option<bool>,
     /// When to choose it, and what it does.
@@ -236,6 +245,22 @@ pub struct BatchRewinds {
     pub warnings: Vec<BatchRewindWarning>,
     /// Other ways to rewind, taken from the first instance for which a plain rewind is not enough or not safe.
     pub choices: Vec<RewindChoice>,
+    /// The late events that are delivered to those instances. Absent if there are none.
+    pub late_events: Option<LateEvents>,
+}
+
+/// The result of a rewind.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Rewound {
+    /// Instance ID.
+    pub instance_id: String,
+    /// The late events that the rewind delivers to the instance and its rewound sub-orchestrations. Do not send them again. Absent if
+    /// there are none.
+    pub delivered_events: Option<LateEvents>,
+    /// The late events that `dropEvents` has dropped. Absent if there are none.
+    pub dropped_events: Option<LateEvents>,
 }
 
 /// The steps with one name that run again in a batch rewind.

@@ -78,15 +78,18 @@ pub struct CronSchedule {
     pub time_zone: String,
     /// The policy for a run that is due while the previous one is still in progress.
     pub overlap: ScheduleOverlap,
-    /// How late a run can still start after an outage, in seconds.
+    /// How late a run can still start, in seconds.
     pub catch_up_seconds: f64,
     /// The next five run times. Empty if the schedule is paused or has ended.
     pub upcoming: Vec<Time>,
     /// The same times with the UTC offsets that the server has used, such as `2027-01-04T06:00:00+01:00`.
     pub upcoming_local: Vec<String>,
+    /// Number of runs that wait for earlier runs to finish, including those of backfills.
+    #[serde(default)]
+    pub queued: u64,
     /// Total number of runs that were skipped because the previous run was still in progress.
     pub skipped: u64,
-    /// Total number of runs that were missed because of an outage.
+    /// Total number of runs that were missed because of an outage, or dropped from the queue.
     pub missed: u64,
     /// The most recent ranges of skipped and missed runs, newest first.
     pub gaps: Vec<ScheduleGap>,
@@ -100,6 +103,8 @@ pub enum ScheduleOverlap {
     Skip,
     /// Start the new run anyway.
     Allow,
+    /// Start the new run once all earlier ones have finished.
+    Queue,
 }
 
 /// Consecutive due times for which a cron schedule started no run.
@@ -145,9 +150,15 @@ pub enum ScheduleProblemKind {
     Overdue,
     /// Runs are due but can't start, for example because their instance IDs are invalid.
     CannotStart,
+    /// Runs are created but stay pending, usually because no worker has the orchestration.
+    RunsPending,
+    /// A cron schedule that should run every due time has recently dropped runs.
+    RunsDropped,
+    /// Runs are queued behind an earlier run, and are late.
+    RunsLate,
     /// Runs are being skipped because an earlier run is still in progress.
     RunsSkipped,
-    /// Runs were recently missed, for example during an outage longer than the catch-up window.
+    /// An interval schedule, or a cron schedule that skips overlapping runs, has recently missed runs.
     RunsMissed,
     /// A cron schedule and an interval schedule have the same ID. Use their entity IDs to change
     /// them.
@@ -161,6 +172,9 @@ impl ScheduleProblemKind {
             Self::Stopped => "stopped",
             Self::Overdue => "overdue",
             Self::CannotStart => "cannot start",
+            Self::RunsPending => "runs pending",
+            Self::RunsDropped => "dropped runs",
+            Self::RunsLate => "running late",
             Self::RunsSkipped => "skipping runs",
             Self::RunsMissed => "missed runs",
             Self::DuplicateId => "duplicate ID",
@@ -216,6 +230,29 @@ pub enum ScheduleOutcome {
     Rejected,
 }
 
+/// A request to run the past due times of a cron schedule.
+#[skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BackfillRequest {
+    /// Start of the range, inclusive.
+    pub from: Time,
+    /// End of the range, inclusive. Default: `from`. The range can contain up to 1,000 due times.
+    pub to: Option<Time>,
+    /// Whether to also run due times that have no instance but may have run already. By default, such a request fails.
+    pub allow_repeats: Option<bool>,
+}
+
+/// The result of a backfill.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Backfilled {
+    /// Instance IDs of the runs that were queued, earliest first.
+    pub instance_ids: Vec<String>,
+    /// Number of due times that were left out, because they already have a run or are queued.
+    pub existing: u64,
+}
+
 /// The upcoming times of a cron expression.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -268,9 +305,10 @@ pub struct ScheduleRequest {
     /// Orchestration tags. An update replaces all tags. Only for cron schedules.
     pub tags: Option<BTreeMap<String, String>>,
     /// The policy of a cron schedule for a run that is due while the previous one is in progress.
-    /// Default: `skip`.
+    /// Default: `queue`. Setting `skip` discards the runs that are queued.
     pub overlap: Option<ScheduleOverlap>,
-    /// How late a cron schedule can still start a run after an outage, in seconds. Default: 24 hours.
+    /// How late a cron schedule can still start a run, after an outage or behind an earlier run, in
+    /// seconds. Default: 24 hours.
     pub catch_up_seconds: Option<f64>,
     /// Instance ID for all runs of an interval schedule. A run is skipped if the previous one has
     /// not finished. Default: the schedule ID and the time.

@@ -74,13 +74,16 @@ pub struct Pause {
 }
 
 impl Pause {
-    /// The reason of the pauses that `restore --paused` sets. It is stored, so it never changes.
-    pub const RESTORED: &'static str = "restored with --paused";
+    /// The reason of the pauses that `restore` sets. It is stored, so it never changes.
+    pub const RESTORED: &'static str = "restored from a backup";
+
+    /// The same up to release 0.5, whose nodes recognize no other.
+    pub const RESTORED_BEFORE_0_6: &'static str = "restored with --paused";
 
     /// Returns whether a restore has set it. Such a pause also holds retention, earlier batch jobs, and the deletion of blobs.
     #[must_use]
     pub fn is_of_restore(&self) -> bool {
-        self.reason == Self::RESTORED
+        [Self::RESTORED, Self::RESTORED_BEFORE_0_6].contains(&&*self.reason)
     }
 }
 

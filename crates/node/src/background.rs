@@ -40,8 +40,9 @@ impl Background {
             },
         );
         let health = node.storage_health.clone();
+        let (hubs, router) = (node.hubs.clone(), node.router.clone());
         let retention = retention::run(node.hubs.clone(), health, move |hub, policy| {
-            let partitions = partitions.clone();
+            let (partitions, hubs, router) = (partitions.clone(), hubs.clone(), router.clone());
             async move {
                 if partitions
                     .task_queues()
@@ -51,7 +52,7 @@ impl Background {
                 {
                     return Ok(0);
                 }
-                partitions.purge_aged(hub, &policy).await
+                retention::purge((&hubs, &router), hub, &policy).await
             }
         });
         let reserve = full_disk::maintain_reserve(

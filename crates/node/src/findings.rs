@@ -1,19 +1,26 @@
 //! Creates the findings for the health of the cluster, each with its texts both plain and in parts.
 
-use longhaul_http_types::Phrase;
+pub use longhaul_http_types::FindingKind;
+use longhaul_http_types::{self as api, Phrase};
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
 /// Creates a finding that is about no task hub.
 pub fn finding(
     severity: Severity,
-    kind: &str,
+    kind: FindingKind,
     what: impl Into<Phrase>,
     advice: impl Into<Phrase>,
 ) -> wire::Finding {
+    let level = match severity {
+        Severity::Critical => api::Severity::Critical,
+        Severity::Warning => api::Severity::Warning,
+        Severity::Note | Severity::Unspecified => api::Severity::Note,
+    };
     let mut finding = wire::Finding {
         severity: severity.into(),
-        kind: kind.to_owned(),
+        kind: kind.name().to_owned(),
+        affects_availability: Some(kind.affects_availability(level)),
         ..wire::Finding::default()
     };
     set_what(&mut finding, &what.into());
@@ -52,7 +59,12 @@ mod tests {
     #[test]
     fn the_description_keeps_its_parts_and_that_of_an_earlier_release_its_text() {
         let phrase = Phrase::name("a b") + " is down";
-        let mut finding = finding(Severity::Note, "node-down", phrase.clone(), "start it");
+        let mut finding = finding(
+            Severity::Note,
+            FindingKind::NodeDown,
+            phrase.clone(),
+            "start it",
+        );
         assert_eq!(what(&finding), phrase);
         finding.what_parts.clear();
         assert_eq!(what(&finding).plain(), "\"a b\" is down");

@@ -20,12 +20,13 @@ impl Formats {
     pub(crate) const OLDEST: Self = Self::new(FeatureLevel::V0_2, 2, OLDEST_ROWS_FORMAT);
 
     /// The formats of this build.
-    pub(crate) const NEWEST: Self = Self::new(FeatureLevel::V0_5, 5, ROWS_FORMAT);
+    pub(crate) const NEWEST: Self = Self::new(FeatureLevel::V0_6, 6, ROWS_FORMAT);
 
-    const ALL: [Self; 4] = [
+    const ALL: [Self; 5] = [
         Self::OLDEST,
         Self::new(FeatureLevel::V0_3, 3, 2),
         Self::new(FeatureLevel::V0_4, 4, 3),
+        Self::new(FeatureLevel::V0_5, 5, 4),
         Self::NEWEST,
     ];
 
@@ -78,6 +79,7 @@ mod tests {
             (FeatureLevel::V0_3, 3, 2),
             (FeatureLevel::V0_4, 4, 3),
             (FeatureLevel::V0_5, 5, 4),
+            (FeatureLevel::V0_6, 6, 5),
         ] {
             let formats = Formats::new(level, directory, rows);
             assert_eq!(Formats::at(level), formats);

@@ -5,7 +5,7 @@ use longhaul_config::{Loaded, Origin};
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_proto::admin::v1::{Finding, Severity};
 
-use crate::findings::finding;
+use crate::findings::{FindingKind, finding};
 
 /// Returns a finding if another number of replicas is configured than the cluster has, and logs it. Defaults do not count.
 ///
@@ -37,7 +37,7 @@ pub fn check(loaded: &Loaded, spec: &ClusterSpec) -> anyhow::Result<Option<Findi
     let advice = phrase!("set it to {formed}, or remove it", formed);
     Ok(Some(finding(
         Severity::Note,
-        "setting-ignored",
+        FindingKind::SettingIgnored,
         what,
         advice,
     )))

@@ -9,6 +9,7 @@ pub(crate) mod deletion;
 pub(crate) mod hold_policy;
 pub(crate) mod payload_limits;
 pub(crate) mod retention;
+mod retention_rules;
 mod rpc;
 pub(crate) mod task_queues;
 #[cfg(any(test, feature = "testing"))]
@@ -25,7 +26,9 @@ use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Refusal, Reply};
 use longhaul_config::Retention;
 use longhaul_types::limits::HUBS_MAX;
-use longhaul_types::{Feature, HubId, HubName, NeedsUpgrade, RetentionAges, RetentionPolicy};
+use longhaul_types::{
+    Feature, HubId, HubName, NeedsUpgrade, RetentionAges, RetentionPolicy, RetentionRules,
+};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -100,7 +103,8 @@ pub enum HubError {
 struct View {
     catalog: watch::Receiver<Arc<Catalog>>,
     hubs: RwLock<Hubs>,
-    retention: Retention,
+    /// The settings of this node.
+    retention: RetentionRules,
     policy: watch::Sender<RetentionPolicy>,
 }
 
@@ -124,8 +128,9 @@ impl HubRegistry {
     pub(crate) fn follow(
         decisions: Arc<dyn Decisions>,
         creation: Creation,
-        retention: Retention,
+        retention: &Retention,
     ) -> Self {
+        let retention = retention.rules();
         let mut catalog = decisions.catalog();
         let view = Arc::new(View {
             catalog: catalog.clone(),
@@ -385,7 +390,7 @@ impl View {
         }
         *being_deleted = catalog.hubs.being_deleted().collect();
         let names = by_folded_name.values().map(|hub| (hub.id, &hub.name));
-        let mut policy = self.retention.policy(names);
+        let mut policy = self.retention_rules(&catalog).policy(names);
         let own = catalog
             .hubs
             .list()

@@ -51,6 +51,8 @@ const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_millis(400);
 pub struct NodeSetup<'a> {
     /// The configuration, with valid values.
     pub config: &'a Config,
+    /// Whether the operator has set any key of `[retention]`.
+    pub sets_retention: bool,
     /// The disk, the clock, randomness and memory.
     pub machine: &'a Machine,
     /// The settings of the components.
@@ -164,7 +166,7 @@ impl Node {
             machine.clock.wait_for_others();
         }
         let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &files);
-        let payload_limits = payload_limits::follow(&catalog);
+        let payload_limits = payload_limits::follow(&catalog, &partitions);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
         let router = Router::new(RouterSetup {
             node: id,
@@ -246,6 +248,9 @@ impl Node {
             links,
         };
         node.background = Background::start(config, &node, data, member.calls.clone());
+        let recording = node.hubs.clone().record_retention(id, setup.sets_retention);
+        node.background
+            .add(AbortOnDropHandle::new(tokio::spawn(recording)));
         if let Some(bucket) = &components.bucket {
             let (backup, jobs) = ContinuousBackup::start(config, bucket, &node, data);
             node.background.add(jobs);
@@ -457,7 +462,7 @@ async fn hubs(
         true => Creation::OnFirstUse,
         false => Creation::Explicit,
     };
-    let hubs = HubRegistry::follow(Arc::new(decisions), creation, config.retention.clone());
+    let hubs = HubRegistry::follow(Arc::new(decisions), creation, &config.retention);
     let limit = match member.among_others {
         true => HUBS_TIMEOUT,
         false => Duration::MAX,

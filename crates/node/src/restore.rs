@@ -233,7 +233,7 @@ pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result
     let or_paused = if release.has(Feature::TaskQueues) {
         ""
     } else {
-        ", or it is to be paused"
+        ", or because it cannot pause task hubs (restore with --resume)"
     };
     ensure!(
         formats.level <= FeatureLevel::of_protocol(release.protocol()),
@@ -406,16 +406,17 @@ mod tests {
     #[test]
     fn a_node_that_must_stay_compatible_restores_only_rows_that_its_release_reads() {
         for (release, reads) in [
-            (Release::V0_1, [true, false, false, false]),
-            (Release::V0_2, [true, false, false, false]),
-            (Release::V0_3, [true, true, false, false]),
-            (Release::V0_4, [true, true, true, false]),
-            (Release::Current, [true, true, true, true]),
+            (Release::V0_1, [true, false, false, false, false]),
+            (Release::V0_2, [true, false, false, false, false]),
+            (Release::V0_3, [true, true, false, false, false]),
+            (Release::V0_4, [true, true, true, false, false]),
+            (Release::V0_5, [true, true, true, true, false]),
+            (Release::Current, [true, true, true, true, true]),
         ] {
             let mut config = Config::server();
             config.node.compatible_with = release;
             let restores = |rows| check_release(Formats::with_rows(rows), &config).is_ok();
-            assert_eq!([1, 2, 3, 4].map(restores), reads, "{release:?}");
+            assert_eq!([1, 2, 3, 4, 5].map(restores), reads, "{release:?}");
         }
     }
 

@@ -51,6 +51,7 @@ impl KnownSeal {
             | Command::RecreateHub(_)
             | Command::DeleteHub(_)
             | Command::SetHub(..)
+            | Command::SetRetention(..)
             | Command::ChangeQueues { .. }
             | Command::PutKey(_)
             | Command::RemoveKey(_) => true,

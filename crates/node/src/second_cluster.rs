@@ -12,7 +12,7 @@ use longhaul_proto::admin::v1::{Finding, Severity};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::findings::finding;
+use crate::findings::{FindingKind, finding};
 use crate::other_peers::{self, Answer};
 
 /// Time between two calls to a listed node that has never joined.
@@ -63,5 +63,10 @@ fn judge(ours: [u8; 16], answer: &Answer) -> Option<Finding> {
         name = Phrase::name(&answer.name),
         id = Phrase::name(ClusterId(theirs))
     );
-    Some(finding(Severity::Critical, "second-cluster", what, ADVICE))
+    Some(finding(
+        Severity::Critical,
+        FindingKind::SecondCluster,
+        what,
+        ADVICE,
+    ))
 }

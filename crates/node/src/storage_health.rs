@@ -11,7 +11,7 @@ use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::findings::finding;
+use crate::findings::{FindingKind, finding};
 
 /// A shorter write stall is only a note, because any burst of writes can cause one.
 const LONG_STALL: Duration = Duration::from_secs(60);
@@ -82,7 +82,7 @@ fn judge(stall: Option<Duration>, debt_bytes: u64, retention_lag: Duration) -> V
     let stall = stall.map(|lasted| {
         finding(
             if lasted < LONG_STALL { Severity::Note } else { Severity::Warning },
-            "write-stall",
+            FindingKind::WriteStall,
             "storage is stalling writes because flushes or compactions are falling behind",
             "if this continues, give the node more cores or a faster disk, use smaller payloads, or add nodes",
         )
@@ -90,7 +90,7 @@ fn judge(stall: Option<Duration>, debt_bytes: u64, retention_lag: Duration) -> V
     let debt = (debt_bytes > COMPACTION_DEBT_BYTES_MAX).then(|| {
         finding(
             Severity::Warning,
-            "compaction-debt",
+            FindingKind::CompactionDebt,
             "more than 32 GiB of data is waiting for compaction, and writes will stall if this keeps growing",
             "if this continues, give the node more cores or a faster disk, use smaller payloads, or add nodes",
         )
@@ -98,7 +98,7 @@ fn judge(stall: Option<Duration>, debt_bytes: u64, retention_lag: Duration) -> V
     let retention = (retention_lag > RETENTION_LAG_MAX).then(|| {
         finding(
             Severity::Warning,
-            "retention-behind",
+            FindingKind::RetentionBehind,
             "retention has not caught up for over an hour, so expired instances still use disk space",
             "wait if you have just shortened the retention period; otherwise, set telemetry.log_level to debug to log the cause",
         )

@@ -1,12 +1,14 @@
-//! Holds the work items that the deployed code cannot run, in the task hubs that are set to do so.
+//! Holds the work items that the deployed code cannot run, in the task hubs that are set to do so. All task hubs hold the signals
+//! that cannot be applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_dispatch::{HeldItems, LeaseId, NextMismatch};
-use longhaul_engine::InstanceKey;
+use longhaul_engine::batch::BatchContext;
 use longhaul_engine::code_mismatch::CodeMismatch;
-use longhaul_types::{HubId, Timestamp};
+use longhaul_engine::{InstanceKey, Tables};
+use longhaul_types::{Feature, HubId, Timestamp};
 use parking_lot::RwLock;
 
 use crate::errors::{ProposeError, ReadError};
@@ -59,6 +61,14 @@ impl Partitions {
         }
     }
 
+    /// Offers the held operations of a task hub's entities again, because its payload limit has changed.
+    pub fn retry_held_entities(&self, hub: HubId) {
+        for partition in self.all_hosted() {
+            let shared = &partition.shared;
+            shared.with_dispatcher(|it| HeldItems(it).renew_entities(hub));
+        }
+    }
+
     /// Returns which task hubs hold work on a code mismatch.
     #[must_use]
     pub fn hold_policy(&self) -> HoldPolicy {
@@ -97,6 +107,26 @@ impl Partition {
     #[must_use]
     pub fn holds_mismatches(&self, hub: HubId) -> bool {
         self.shared.code_mismatches.policy.read().holds(hub)
+    }
+
+    /// Holds a leased batch instead of failing it with these encoded `TaskFailureDetails`, if that would drop a signal. Returns
+    /// whether it has.
+    pub(crate) fn hold_signal(
+        &self,
+        (batch, lease): (&BatchContext, LeaseId),
+        failure: &[u8],
+    ) -> Result<bool, ProposeError> {
+        // Without the feature, an operator could not give up on the signal.
+        let level = self.shared.core.lock().tables.partition().level;
+        let reason = CodeMismatch::of_signal(batch, failure);
+        let Some(reason) = reason.filter(|_| level.has(Feature::CodeMismatchHolds)) else {
+            return Ok(false);
+        };
+        let bytes_max = self.shared.waiting_limits().hold_bytes;
+        let is_held = self
+            .shared
+            .with_dispatcher(|it| HeldItems(it).hold(lease, reason, bytes_max));
+        is_held.ok_or_else(|| self.not_leading().into())
     }
 
     /// Holds a leased item if its response reports a `mismatch`. Returns whether the response has to be discarded.

@@ -22,6 +22,7 @@ use longhaul_types::{HubId, Timestamp};
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
+use crate::entities::Refused;
 use crate::errors::ProposeError;
 use crate::partition::{ActivityResult, Partition};
 
@@ -211,14 +212,17 @@ impl Partition {
             Begun::Leased(call, context, guard) => (call, context, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        let Some(batch) = self.fail_or_isolate(&context, &failure) else {
-            drop(guard);
-            self.abandon(answering.lease, AbandonDelay::None);
-            return Ok(ComputedOutcome::Committed { call });
-        };
-        let batch = CompleteBatch {
-            answer: answering.number(),
-            ..batch
+        let batch = match self.refuse((&context, answering.lease), &failure)? {
+            Refused::Fails(batch) => CompleteBatch {
+                answer: answering.number(),
+                ..*batch
+            },
+            Refused::IsHeld => return Ok(ComputedOutcome::Committed { call }),
+            Refused::IsSplit => {
+                drop(guard);
+                self.abandon(answering.lease, AbandonDelay::None);
+                return Ok(ComputedOutcome::Committed { call });
+            }
         };
         let command = Command::CompleteBatch(Box::new(batch));
         self.commit_answer(answering, call, command, guard).await

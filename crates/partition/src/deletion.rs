@@ -15,6 +15,7 @@ use longhaul_types::HubId;
 use crate::core::Shared;
 use crate::errors::ProposeError;
 use crate::partition::Partition;
+use crate::retention::{IsSelected, Keeper};
 
 /// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
 const BATCH_MAX: usize = 256;
@@ -57,20 +58,21 @@ impl Partition {
         self.shared.core.lock().tables.purge_reads_payloads(hub)
     }
 
-    /// Deletes the ended instances that match a filter, a few at a time, until there are none or `go_on` returns false.
-    /// Returns how many were deleted.
+    /// Deletes the ended instances that match a filter, a few at a time, except those that `keeper` still needs. `is_selected` covers all
+    /// filters of the same pass. Returns how many were deleted.
     ///
     /// # Errors
     /// [`ProposeError`]: some instances may have been deleted.
-    pub async fn purge_ended(
+    pub(crate) async fn purge_ended(
         &self,
         filter: &EndedFilter,
-        mut go_on: impl FnMut() -> bool + Send,
+        keeper: &dyn Keeper,
+        is_selected: IsSelected<'_>,
     ) -> Result<u64, ProposeError> {
         let hub = filter.hub;
         let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
         let (mut deleted, mut cursor) = (0, None);
-        while go_on() {
+        loop {
             let reads_payloads = self.purge_reads_payloads(hub);
             let (filter, after) = (filter.clone(), cursor.take());
             let batch = self.read_snapshot(move |snapshot| {
@@ -78,17 +80,24 @@ impl Partition {
                 found.truncate(
                     snapshot.deletion_batch_len(found.iter().map(key_of), reads_payloads)?,
                 );
-                Ok(found)
+                Ok((snapshot.outlines(found.iter().map(key_of))?, found.pop()))
             });
-            let mut batch = batch.await?;
-            if batch.is_empty() {
+            let (batch, Some(last)) = batch.await? else {
                 break;
-            }
-            let targets = Vec::from_iter(batch.iter().map(|position| PurgeTarget {
-                key: key_of(position),
-                completed_at: Some(position.at),
+            };
+            cursor = Some(last);
+            let needed = keeper.needed(&batch, is_selected).await;
+            let unneeded = batch
+                .into_iter()
+                .zip(needed)
+                .filter(|(_, is_needed)| !is_needed);
+            let targets = Vec::from_iter(unneeded.map(|(view, _)| PurgeTarget {
+                key: view.key,
+                completed_at: view.completed_at,
             }));
-            cursor = batch.pop();
+            if targets.is_empty() {
+                continue;
+            }
             match self.propose(Command::Purge { targets }).await? {
                 Reply::Purged { count, .. } => deleted += u64::from(count),
                 _ => break,

@@ -17,6 +17,16 @@ use crate::errors::ProposeError;
 use crate::leases::BatchLease;
 use crate::partition::Partition;
 
+/// The fate of a batch whose outcome cannot be committed.
+pub(crate) enum Refused {
+    /// Its only operation fails with this command.
+    Fails(Box<CompleteBatch>),
+    /// Its only operation is a signal, which is held now.
+    IsHeld,
+    /// It has several operations. The caller gives it back, so that they run one by one.
+    IsSplit,
+}
+
 impl Partition {
     /// Begins the completion of a leased batch. Returns `None` if no batch is leased under this id.
     #[must_use]
@@ -33,7 +43,7 @@ impl Partition {
 
     /// Commits a worker's completion of a batch. Has no effect if it comes too late. If the worker has executed no
     /// operation, the batch is offered again. If too many completions in a row report that a worker could not run it,
-    /// its operations fail. A worker without schedules never uses up the signal for a schedule's next run.
+    /// a call fails, and a signal is held. A worker without schedules never uses up the signal for a schedule's next run.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
@@ -63,14 +73,17 @@ impl Partition {
                     return self.give_back(lease, AbandonDelay::Backoff);
                 }
                 let failure = failure.unwrap_or_else(unexplained_failure);
+                if self.hold_signal((&lease.context, lease.id), &failure)? {
+                    return Ok(());
+                }
                 Box::new(give_up(&lease.context, &failure, at))
             }
         };
         self.commit_batch(lease, batch).await
     }
 
-    /// Refuses a worker's completion whose content cannot be committed. A single operation fails with these encoded
-    /// `TaskFailureDetails`, and is not tried again. Several are offered again one by one, because the completion does not show
+    /// Refuses a worker's completion whose content cannot be committed. A single call fails with these encoded
+    /// `TaskFailureDetails`, and a single signal is held. Several operations are offered again one by one, because the completion does not show
     /// which of them is at fault.
     ///
     /// # Errors
@@ -80,19 +93,19 @@ impl Partition {
         lease: BatchLease,
         failure: Bytes,
     ) -> Result<(), ProposeError> {
-        match self.fail_or_isolate(&lease.context, &failure) {
-            Some(batch) => self.commit_batch(lease, Box::new(batch)).await,
-            None => self.give_back(lease, AbandonDelay::None),
+        match self.refuse((&lease.context, lease.id), &failure)? {
+            Refused::Fails(batch) => self.commit_batch(lease, batch).await,
+            Refused::IsHeld => Ok(()),
+            Refused::IsSplit => self.give_back(lease, AbandonDelay::None),
         }
     }
 
-    /// Returns the command that fails the only operation of a refused batch; `None` if it has several. In both cases, the next
-    /// operations are handed out singly.
-    pub(crate) fn fail_or_isolate(
+    /// Decides what becomes of a refused batch. In any case, the next operations are handed out singly.
+    pub(crate) fn refuse(
         &self,
-        context: &BatchContext,
+        (context, lease): (&BatchContext, LeaseId),
         failure: &[u8],
-    ) -> Option<CompleteBatch> {
+    ) -> Result<Refused, ProposeError> {
         let operations = context.operations.len();
         self.shared.with_leader(|leader, _, _| {
             leader
@@ -101,7 +114,14 @@ impl Partition {
                 .isolate(&context.key, operations);
             Ok(())
         });
-        (operations == 1).then(|| give_up(context, failure, self.shared.now().real()))
+        Ok(if operations > 1 {
+            Refused::IsSplit
+        } else if self.hold_signal((context, lease), failure)? {
+            Refused::IsHeld
+        } else {
+            let at = self.shared.now().real();
+            Refused::Fails(Box::new(give_up(context, failure, at)))
+        })
     }
 
     async fn commit_batch(
@@ -122,12 +142,13 @@ impl Partition {
         Ok(())
     }
 
-    /// Counts a failure of the entity's batch. Returns whether there were too many in a row.
+    /// Counts a failure of the entity's batch. Returns whether there were too many in a row, now or before it was held.
     fn is_hopeless(&self, key: &InstanceKey) -> bool {
-        let failures = self
-            .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.tracker.count_failure(key)));
-        failures.is_some_and(|failures| failures >= self.shared.config.batch_failures_max)
+        let failures_max = self.shared.config.batch_failures_max;
+        let is_hopeless = self.shared.with_dispatcher(|it| {
+            it.has_held_signal(key) || it.tracker.count_failure(key) >= failures_max
+        });
+        is_hopeless == Some(true)
     }
 }
 

@@ -36,6 +36,11 @@ pub enum ProposeError {
         /// Their maximum number: [`crate::Config::pending_events_max`].
         max: usize,
     },
+    /// It had no effect, because it is a signal for an entity that is blocked by a held one.
+    #[error(
+        "the entity accepts no signals while an earlier one is held; `longhaul entity why` shows the cause and the fix"
+    )]
+    EntityHeld,
     /// The disk of this node's log is full.
     #[error("the disk that holds {dir} is full, or a quota on it is used up")]
     DiskFull {

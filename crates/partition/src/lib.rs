@@ -17,6 +17,7 @@ mod blobs;
 mod built_in;
 mod calls;
 mod checkpoint;
+mod children;
 mod clock;
 mod code_mismatches;
 mod completion_guard;
@@ -73,6 +74,7 @@ pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
+pub use retention::{IsSelected, Keeper};
 pub use task_queues::{
     Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
 };

@@ -200,6 +200,7 @@ pub(crate) fn received(reply: &Reply) -> u64 {
         | Reply::NotEnded(_)
         | Reply::NotFailed(_)
         | Reply::NotRewound(_)
+        | Reply::NotRaised(_)
         | Reply::Refused
         | Reply::Moved
         | Reply::Purged { .. } => unreachable!("the reply to a delivery is `Received`"),

@@ -193,8 +193,10 @@ impl Proposer {
         )?;
         class_limit::admit(&self.shared.waiting_memory, leader, tables, command)?;
         let config = &self.shared.config;
+        let is_held = |key: &_| leader.dispatcher.holds_signal(key);
+        let max = config.pending_events_max;
         self.inbox_limit
-            .admit(tables, self.number, command, config.pending_events_max)?;
+            .admit(tables, self.number, command, max, is_held)?;
         if !config.early_turns || !self.pace.wants_early_turns(self.load()) {
             return Ok(false);
         }

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_dispatch::report;
-use longhaul_engine::history::Frames;
-use longhaul_engine::history::read::{Stored, read};
 use longhaul_engine::history::retries::LastError;
+use longhaul_engine::horizon::HorizonReading;
 use longhaul_engine::query::{EndedFilter, EntityQuery, EntityView, InstanceFilter, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView, Status, TableFault, Tables};
@@ -124,6 +123,20 @@ impl Partition {
             .await
     }
 
+    /// Returns the partition's horizon. Later calls of [`Self::query_ended`] find all instances that have ended before it.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn horizon(&self) -> Result<HorizonReading, ReadError> {
+        self.barrier().await?;
+        let (now, core) = (self.shared.now(), self.shared.core.lock());
+        let state = core.tables.partition();
+        Ok(HorizonReading {
+            horizon: state.horizon.clone(),
+            real: now.not_before(state.clock).real(),
+        })
+    }
+
     /// Returns up to `limit` matching entities after an id, by id. Returns fewer only if there are no more, or if their
     /// states have [`longhaul_types::limits::SEARCH_BYTES_MAX`] bytes.
     ///
@@ -191,26 +204,6 @@ impl Partition {
             .with_leader(|leader, _, _| Ok(report::operations_out(&leader.dispatcher, &key)));
         let out = u32::try_from(out.unwrap_or(0)).unwrap_or(u32::MAX);
         view.backlog = view.backlog.saturating_sub(out);
-    }
-
-    /// Returns the sub-orchestrations that occur in the instance's stored history, each once.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn children(&self, key: &InstanceKey) -> Result<Vec<InstanceId>, ReadError> {
-        let Some(history) = self.history(key).await? else {
-            return Ok(Vec::new());
-        };
-        let events = history.runs.into_iter().flat_map(Frames::new);
-        let mut children: Vec<InstanceId> = events
-            .filter_map(|event| match read(&event.ok()?) {
-                Stored::ChildCreated(child) => Some(child.instance),
-                _ => None,
-            })
-            .collect();
-        children.sort_unstable();
-        children.dedup();
-        Ok(children)
     }
 
     /// Returns false if no ended instance matches a filter, as far as this replica knows. Asks no other node.

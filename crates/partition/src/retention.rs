@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
-use longhaul_engine::Status;
 use longhaul_engine::query::{EndedFilter, Span, StatusSet};
+use longhaul_engine::{InstanceView, Status};
 use longhaul_types::{HubId, RetentionPolicy, Timestamp};
 use tokio::time::Instant;
 
@@ -19,8 +20,37 @@ const CONCURRENCY: usize = 16;
 /// A pass starts this long before the end of the previous one, to find instances whose completion was still being committed.
 const OVERLAP: Duration = Duration::from_secs(10);
 
-/// How often a pass starts at the beginning of the index anyway. A wrong clock can put instances behind the overlap.
+/// How often a pass starts at the beginning of the index anyway. Instances that were spared are behind the overlap, and a wrong clock can
+/// put others there.
 const FULL_SCAN_INTERVAL: Duration = Duration::from_secs(120);
+
+/// Tells whether a cleanup selects a finished instance for deletion.
+pub type IsSelected<'a> = &'a (dyn Fn(&InstanceView) -> bool + Sync);
+
+/// Knows which finished instances are still needed. That can depend on their parents in other partitions.
+pub trait Keeper: Sync {
+    /// Returns whether each of these instances must be spared, in the same order.
+    fn needed<'a>(
+        &'a self,
+        views: &'a [InstanceView],
+        is_selected: IsSelected<'a>,
+    ) -> BoxFuture<'a, Vec<bool>>;
+}
+
+/// A keeper that needs no instance.
+#[cfg(test)]
+pub(crate) struct NeedsNothing;
+
+#[cfg(test)]
+impl Keeper for NeedsNothing {
+    fn needed<'a>(
+        &'a self,
+        views: &'a [InstanceView],
+        _: IsSelected<'a>,
+    ) -> BoxFuture<'a, Vec<bool>> {
+        Box::pin(std::future::ready(vec![false; views.len()]))
+    }
+}
 
 /// Remembers how far a partition has been purged, so that a pass does not scan the tombstones of all earlier passes.
 #[derive(Default)]
@@ -61,7 +91,7 @@ impl Progress {
 
 impl Partitions {
     /// Deletes the ended instances of a task hub whose retention time has passed, in the partitions that this node
-    /// leads. Returns how many were deleted.
+    /// leads, unless `keeper` still needs them. Returns how many were deleted.
     ///
     /// # Errors
     /// [`ProposeError`]: the next call deletes the instances that are left.
@@ -69,12 +99,13 @@ impl Partitions {
         &self,
         hub: HubId,
         policy: &RetentionPolicy,
+        keeper: &dyn Keeper,
     ) -> Result<u64, ProposeError> {
         let led = self
             .all_hosted()
             .into_iter()
             .filter(|it| it.leadership().borrow().is_leader);
-        let purges = Vec::from_iter(led.map(|it| purge_partition(it, hub, policy)));
+        let purges = Vec::from_iter(led.map(|it| purge_partition(it, hub, policy, keeper)));
         // An error in one partition does not stop the others.
         let outcomes: Vec<_> = stream::iter(purges)
             .buffer_unordered(CONCURRENCY)
@@ -88,7 +119,13 @@ async fn purge_partition(
     partition: Partition,
     hub: HubId,
     policy: &RetentionPolicy,
+    keeper: &dyn Keeper,
 ) -> Result<u64, ProposeError> {
+    let now = partition.shared.clock.for_deletion();
+    let has_expired = |view: &InstanceView| {
+        let lifetime = view.completed_at.zip(policy.age(hub, view.status));
+        lifetime.is_some_and(|(completed, age)| completed < now - age)
+    };
     let mut deleted = 0;
     for status in StatusSet::ALL.terminal().iter() {
         if !partition.leadership().borrow().is_leader {
@@ -97,13 +134,10 @@ async fn purge_partition(
         let Some(age) = policy.age(hub, status) else {
             continue;
         };
-        let (progress, before) = (
-            &partition.shared.retention,
-            partition.shared.clock.for_deletion() - age,
-        );
+        let (progress, before) = (&partition.shared.retention, now - age);
         let filter = progress.lock().filter(hub, status, before, Instant::now());
         if partition.may_have_ended(&filter).await {
-            deleted += partition.purge_ended(&filter, || true).await?;
+            deleted += partition.purge_ended(&filter, keeper, &has_expired).await?;
         }
         progress.lock().advance(hub, status, before, Instant::now());
     }
@@ -150,11 +184,14 @@ mod tests {
         node.clock.set_ahead(1);
         node.stall(true);
         let policy = RetentionPolicy::of_every_hub(RetentionAges::same(Some(Duration::ZERO)));
-        let (purged, ()) = tokio::join!(node.partitions.purge_aged(HUB, &policy), async {
-            let is_committing = |it: &Partition| !it.shared.core.lock().calls.is_empty();
-            until(|| hosted.iter().all(is_committing)).await;
-            node.stall(false);
-        });
+        let (purged, ()) = tokio::join!(
+            node.partitions.purge_aged(HUB, &policy, &NeedsNothing),
+            async {
+                let is_committing = |it: &Partition| !it.shared.core.lock().calls.is_empty();
+                until(|| hosted.iter().all(is_committing)).await;
+                node.stall(false);
+            }
+        );
         assert_eq!(purged.unwrap(), INSTANCES);
     }
 }

@@ -46,6 +46,8 @@ pub(crate) enum Kind {
     /// All open instances of the orchestration are pending, so nothing shows that the build has it.
     NotBegun,
     OtherInput,
+    /// The new input has all values of the old one, and additional fields.
+    AddedFields,
     OtherTime,
 }
 
@@ -139,11 +141,11 @@ impl Kind {
             Self::GoesOn | Self::IgnoresEvent | Self::Throws | Self::Reordered | Self::NotBegun => {
                 Severity::Warning
             }
-            Self::OtherInput | Self::OtherTime => Severity::Note,
+            Self::OtherInput | Self::AddedFields | Self::OtherTime => Severity::Note,
         }
     }
 
-    /// Returns whether the code passes another input to a step than the history has.
+    /// Returns whether the code passes another input to a step than the history has. Added fields do not count.
     pub(crate) fn is_changed_input(self) -> bool {
         matches!(self, Self::Moved | Self::Reordered | Self::OtherInput)
     }
@@ -165,7 +167,8 @@ impl Kind {
             Self::Throws => "Open instances that take the same path would break. Keep supporting the old inputs and results, or keep the old code as a version.",
             Self::Reordered => "These calls had equal results. If results can differ, keep the old order.",
             Self::NotBegun => "Make sure that the build has this name and version, or exclude them with --query.",
-            Self::OtherInput => "The step keeps its old result. That is wrong if another call has taken its place.",
+            Self::OtherInput => "The step keeps the result of its old input. Keep the old code as a version, or let these instances finish first.",
+            Self::AddedFields => "The step keeps its old result.",
             Self::OtherTime => "The timer keeps its old time.",
         }
     }
@@ -198,6 +201,7 @@ impl Cause {
             Kind::Reordered => &format!("would make the calls to {subject} in a different order"),
             Kind::NotBegun => "had no turn yet, and no other one could be checked",
             Kind::OtherInput => &format!("would have passed a different input to {subject}"),
+            Kind::AddedFields => &format!("would have passed additional fields to {subject}"),
             Kind::OtherTime => "would have set a timer for a different time",
         };
         match &self.difference {

@@ -282,18 +282,41 @@ fn find_moved(history: &History, asked: &Steps<'_>) -> Option<Finding> {
     reordered
 }
 
+/// Returns the first changed input, or else the first one that has only gained fields.
 fn find_other_input(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> {
-    recorded
-        .iter()
-        .find_map(|(id, step)| match (step, asked.get(id)?) {
-            (Step::Activity(a) | Step::Child(a), Step::Activity(b) | Step::Child(b))
-                if a.input != b.input && canonical(a.input) != canonical(b.input) =>
-            {
-                let change = input_change(a.name, a.input, b.input);
-                Some(Finding::about(Kind::OtherInput, step).with([change]))
+    let mut added = None;
+    for (id, step) in recorded {
+        let (Step::Activity(a) | Step::Child(a), Some(Step::Activity(b) | Step::Child(b))) =
+            (step, asked.get(id))
+        else {
+            continue;
+        };
+        if a.input == b.input || canonical(a.input) == canonical(b.input) {
+            continue;
+        }
+        let finding =
+            |kind| Finding::about(kind, step).with([input_change(a.name, a.input, b.input)]);
+        match [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok()) {
+            [Some(old), Some(new)] if extends(&old, &new) => {
+                added.get_or_insert_with(|| finding(Kind::AddedFields));
             }
-            _ => None,
-        })
+            _ => return Some(finding(Kind::OtherInput)),
+        }
+    }
+    added
+}
+
+/// Returns whether `new` equals `old`, apart from additional fields in its objects.
+fn extends(old: &Value, new: &Value) -> bool {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => old
+            .iter()
+            .all(|(key, old)| new.get(key).is_some_and(|new| extends(old, new))),
+        (Value::Array(old), Value::Array(new)) => {
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| extends(old, new))
+        }
+        _ => old == new,
+    }
 }
 
 fn find_other_time(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> {

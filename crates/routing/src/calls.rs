@@ -8,6 +8,7 @@ pub(crate) mod complete;
 pub(crate) mod entities;
 pub(crate) mod history;
 mod holders;
+pub(crate) mod horizons;
 pub(crate) mod hubs;
 pub(crate) mod instances;
 mod last_errors;
@@ -144,6 +145,7 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::QueryEntities(it) => of::<entities::QueryEntities>(it),
         Request::QueryInstances(it) => of::<queries::QueryInstances>(it),
         Request::QueryEnded(it) => of::<queries::QueryEnded>(it),
+        Request::ReadHorizon(it) => of::<horizons::ReadHorizon>(it),
         Request::Browse(it) => of::<queries::Search>((it, Order::Created)),
         Request::BrowseEnded(it) => of::<queries::Search>((it, Order::Ended)),
         Request::Attention(it) => of::<attention::Summarize>(it),

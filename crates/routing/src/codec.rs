@@ -4,6 +4,7 @@ pub(crate) mod attention;
 mod failure;
 pub(crate) mod inspection;
 pub(crate) mod limiter;
+pub(crate) mod lineage;
 pub(crate) mod search;
 #[cfg(test)]
 mod tests;

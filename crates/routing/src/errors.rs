@@ -13,9 +13,9 @@ pub enum ProposeError {
     /// Without effect, because too many commands are waiting in the partition.
     #[error("not applied: the partition has too much work waiting")]
     Overloaded,
-    /// Without effect, because the leader's node has no memory for it. The text has the cause and the remedy.
+    /// Without effect, because the leader's node has no memory for it, or its entity is held. The text has the cause and the remedy.
     #[error("not applied: {0}")]
-    MemoryFull(Cow<'static, str>),
+    NoRoom(Cow<'static, str>),
     /// Without effect, because the inbox of the instance is full.
     #[error(
         "not applied: the instance's inbox is full: {pending} events or operations pending, limit {max}"
@@ -81,8 +81,8 @@ pub(crate) enum Failure {
     Overloaded,
     /// Without effect, because the inbox of the instance is full.
     Full { pending: usize, max: usize },
-    /// Without effect, because the leader's node has no memory for it.
-    MemoryFull(Cow<'static, str>),
+    /// Without effect, because the leader's node has no memory for it, or its entity is held.
+    NoRoom(Cow<'static, str>),
     /// The leader's disk is full. If `waits` is set, the command takes effect once there is free space.
     DiskFull {
         disk: Cow<'static, str>,
@@ -109,7 +109,8 @@ impl From<longhaul_partition::ProposeError> for Failure {
             Local::NotApplied(why) => Self::Unavailable((*why).into()),
             Local::Moved => Self::Moved(None),
             Local::Overloaded => Self::Overloaded,
-            Local::MemoryFull(budget) => Self::MemoryFull(budget.to_string().into()),
+            Local::MemoryFull(budget) => Self::NoRoom(budget.to_string().into()),
+            Local::EntityHeld => Self::NoRoom(error.to_string().into()),
             Local::Full { pending, max } => Self::Full {
                 pending: *pending,
                 max: *max,
@@ -143,7 +144,7 @@ impl From<Failure> for ProposeError {
             Failure::Unavailable(why) => Self::NotApplied(why),
             Failure::Outdated => Self::NotApplied(OUTDATED.into()),
             Failure::Overloaded => Self::Overloaded,
-            Failure::MemoryFull(why) => Self::MemoryFull(why),
+            Failure::NoRoom(why) => Self::NoRoom(why),
             Failure::Full { pending, max } => Self::Full { pending, max },
             Failure::DiskFull { disk, waits } => Self::DiskFull { disk, waits },
             Failure::Unknown(why) | Failure::Fault(why) => Self::Unknown(why),
@@ -157,7 +158,7 @@ impl From<Failure> for ReadError {
         match failure {
             Failure::NotLeader { .. } => Self::Unavailable(NOT_LED.into()),
             Failure::Moved(_) => Self::Unavailable(BEING_SPLIT.into()),
-            Failure::Unavailable(why) | Failure::Unknown(why) | Failure::MemoryFull(why) => {
+            Failure::Unavailable(why) | Failure::Unknown(why) | Failure::NoRoom(why) => {
                 Self::Unavailable(why)
             }
             Failure::Overloaded | Failure::Full { .. } => {

@@ -59,6 +59,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::EndTerminating(_)
         | Command::RaiseFeatureLevel(_)
         | Command::NoteUpload(_)
+        | Command::AdvanceHorizon { .. }
         | Command::Route(_)
         | Command::Split { .. }
         | Command::Once { .. } => false,

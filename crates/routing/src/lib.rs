@@ -17,9 +17,11 @@
 pub mod blobs;
 mod calls;
 pub mod claims;
+mod cleanup;
 mod codec;
 mod completions;
 mod deadlocks;
+mod descendants;
 mod errors;
 #[cfg(test)]
 mod faulty_links;
@@ -43,10 +45,15 @@ mod tests;
 mod workers;
 
 pub use blobs::{DueTombstones, TombstoneId};
+pub use cleanup::Need;
 pub use completions::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
+pub use descendants::TreeObstacle;
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
-pub use rewinds::{AdvisedRewind, Descendant, Descendants, Parent, RewindPreview, RewindRefusal};
+pub use rewinds::{
+    AdvisedRewind, Compensations, Descendant, Descendants, Hazard, Parent, RewindPreview,
+    RewindRefusal,
+};
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

@@ -73,7 +73,7 @@ fn undelivered(failure: &Failure) -> longhaul_partition::ProposeError {
         Failure::Lost => Local::NotApplied("the target has lost its data"),
         Failure::Outdated => Local::NotApplied(OUTDATED),
         Failure::Moved(_) => Local::Moved,
-        Failure::Overloaded | Failure::MemoryFull(_) => Local::Overloaded,
+        Failure::Overloaded | Failure::NoRoom(_) => Local::Overloaded,
         Failure::Full { pending, max } => Local::Full {
             pending: *pending,
             max: *max,

@@ -101,7 +101,7 @@ impl RetryState {
             Failure::DiskFull { .. } => self.full = Some(failure.clone()),
             // The leader has refused the call, so no attempt is in progress any more. But an earlier one may have taken
             // effect.
-            Failure::Overloaded | Failure::Full { .. } | Failure::MemoryFull(_) => {
+            Failure::Overloaded | Failure::Full { .. } | Failure::NoRoom(_) => {
                 return RetryDecision::Stop(self.last(failure));
             }
             Failure::Lost | Failure::Outdated | Failure::Fault(_) => {
@@ -228,7 +228,7 @@ mod tests {
             unavailable(),
             not_leader(None),
             Failure::Overloaded,
-            Failure::MemoryFull("no memory".into()),
+            Failure::NoRoom("no memory".into()),
             Failure::Full { pending: 2, max: 1 },
         ] {
             let mut again = RetryState::new(Instant::now(), RetryLimit::Timeout(RETRY_TIMEOUT));
@@ -280,7 +280,7 @@ mod tests {
         let now = Instant::now();
         for failure in [
             Failure::Overloaded,
-            Failure::MemoryFull("no memory".into()),
+            Failure::NoRoom("no memory".into()),
             Failure::Full { pending: 2, max: 1 },
             Failure::Outdated,
             Failure::Fault("broken".into()),

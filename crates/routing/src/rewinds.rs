@@ -2,19 +2,23 @@
 //!
 //! The instances are read one after the other, so the result can be out of date if they change meanwhile.
 
-use std::collections::VecDeque;
+mod hazards;
+
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use longhaul_engine::command::Undo;
 use longhaul_engine::history::Frames;
 use longhaul_engine::rewind::{
-    self, Advice, ChildFate, Condition, Obstacle, OverdueTimer, ParentCall, PlannedChild, Repeat,
-    Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
+    self, Advice, ChildFate, Compensation, Condition, Obstacle, OverdueTimer, ParentCall,
+    PlannedChild, Repeat, Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
 };
 use longhaul_engine::{Command, InstanceKey, InstanceView, Status};
 use longhaul_types::{ExecutionId, Feature, InstanceId, NeedsUpgrade, Timestamp};
 
+pub use self::hazards::{Compensations, Hazard};
 use crate::errors::ReadError;
 use crate::router::Router;
 
@@ -50,6 +54,8 @@ pub enum RewindRefusal {
     },
     /// This descendant would start over, because the cluster lacks [`Feature::RewindKeepsCompletedChildren`].
     ChildNeedsUpgrade(InstanceId),
+    /// The rewind would give a wrong result.
+    Unsafe(Box<Hazard>),
 }
 
 /// The effects of a rewind on an instance and its descendants.
@@ -63,6 +69,8 @@ pub struct RewindPreview {
     pub plan: RewindPlan,
     /// The effects on its descendants.
     pub descendants: Descendants,
+    /// The reason why the rewind is refused as [`RewindRefusal::Unsafe`].
+    pub hazard: Option<Hazard>,
 }
 
 /// The children that a rewind reaches, at any depth.
@@ -82,12 +90,14 @@ pub struct Descendants {
     pub overdue_timers: Vec<(InstanceId, OverdueTimer)>,
     /// Those whose rewind [runs nothing](RewindPlan::runs_nothing).
     pub running_nothing: Vec<InstanceId>,
+    /// The first one whose rewind ignores a compensation.
+    compensated: Option<(InstanceId, Compensation)>,
     /// Number of the results that those keep, without the results that their children may give.
     pub kept: usize,
     /// Number of the external events that those have kept for the rewind.
     pub kept_events: u64,
-    /// Number of the external events that they have dropped since they failed.
-    pub dropped_events: u64,
+    /// Numbers of the first of these events, by name.
+    pub event_names: BTreeMap<String, u64>,
 }
 
 /// A child that a rewind reaches.
@@ -124,6 +134,13 @@ pub struct Parent {
 }
 
 impl Descendants {
+    fn add_events(&mut self, child: &Subject) {
+        self.kept_events += child.late_events.kept;
+        for (name, count) in &child.leftovers.event_names {
+            *self.event_names.entry(name.clone()).or_default() += count;
+        }
+    }
+
     fn add(&mut self, child: &PlannedChild, plan: &RewindPlan) {
         let id = || child.instance.clone();
         let repeats = plan.repeats.iter().cloned().map(|mut repeat| {
@@ -157,7 +174,8 @@ fn within(child: Condition, action: Condition) -> Condition {
 }
 
 impl Router {
-    /// Returns the command for a rewind, after the checks that the instance's partition cannot make.
+    /// Returns the command for a rewind, after the checks that the instance's partition cannot make. Every interface gets its command
+    /// here. The partition refuses it if the instance is no longer the one that was checked.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -166,20 +184,21 @@ impl Router {
         key: &InstanceKey,
         execution: ExecutionId,
         reason: Option<Bytes>,
-        mut options: RewindOptions,
+        (mut options, compensations): (RewindOptions, Compensations),
     ) -> Result<Result<Command, RewindRefusal>, ReadError> {
-        if let Some(refusal) = self.refusal_of_cluster(&options) {
-            return Ok(Err(refusal));
-        }
-        if options.reopen {
-            let Some(view) = self.client(key).view(key).await? else {
-                return Ok(Err(RewindRefusal::NotFound));
-            };
-            if let Some(refusal) = self.refusal_of_parent(&view).await? {
-                return Ok(Err(refusal));
-            }
-            // The check only holds for this execution.
-            options.if_execution.get_or_insert(view.execution);
+        let preview = self.preview_rewind(key, (&options, compensations), Timestamp::EPOCH);
+        let checked = match preview.await? {
+            Ok(preview) => match preview.hazard {
+                Some(hazard) => return Ok(Err(RewindRefusal::Unsafe(Box::new(hazard)))),
+                None => preview.execution,
+            },
+            // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it refuses the command,
+            // because no instance has the new execution, even if it has failed in the meantime.
+            Err(RewindRefusal::NotFound | RewindRefusal::Obstacle(_)) => execution.clone(),
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        if self.has(Feature::RewindOptions) {
+            options.if_execution = Some(checked);
         }
         if let Some(child) = self.child_lost_before_upgrade(key, &options).await? {
             return Ok(Err(RewindRefusal::ChildNeedsUpgrade(child)));
@@ -202,14 +221,15 @@ impl Router {
     }
 
     /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of
-    /// [`RewindRefusal::ChildNeedsUpgrade`], the preview has a descendant with [`Restart::NeedsUpgrade`].
+    /// [`RewindRefusal::ChildNeedsUpgrade`], the preview has a descendant with [`Restart::NeedsUpgrade`], and instead of
+    /// [`RewindRefusal::Unsafe`], it has a hazard.
     ///
     /// # Errors
     /// [`ReadError`].
     pub async fn preview_rewind(
         &self,
         key: &InstanceKey,
-        options: &RewindOptions,
+        (options, compensations): (&RewindOptions, Compensations),
         now: Timestamp,
     ) -> Result<Result<RewindPreview, RewindRefusal>, ReadError> {
         if let Some(refusal) = self.refusal_of_cluster(options) {
@@ -234,13 +254,18 @@ impl Router {
         {
             return Ok(Err(RewindRefusal::Obstacle(Obstacle::ExecutionChanged)));
         }
-        let descendants = self.descendants(key, plan.children.clone(), now).await?;
-        Ok(Ok(RewindPreview {
-            execution: view.execution,
+        let descendants = self.descendants(&view, plan.children.clone(), now).await?;
+        let mut preview = RewindPreview {
+            execution: view.execution.clone(),
             subject,
             plan,
             descendants,
-        }))
+            hazard: None,
+        };
+        preview.hazard = self
+            .hazard(view, &preview, (options, compensations))
+            .await?;
+        Ok(Ok(preview))
     }
 
     /// Returns the rewinds that repair a failed instance, in the order in which to make them. The last one is that of the instance.
@@ -258,7 +283,7 @@ impl Router {
         while advised.len() < ADVISED_MAX
             && let Some((key, is_root)) = next.pop_front()
         {
-            let Some((_, subject)) = self.rewind_subject(&key).await? else {
+            let Some((view, subject)) = self.rewind_subject(&key).await? else {
                 continue;
             };
             let Some(advice) = rewind::advise(&subject, level) else {
@@ -269,10 +294,13 @@ impl Router {
             children.retain(|it| it.condition == Condition::Always);
             children.truncate(room);
             room -= children.len();
-            let found = self.look_up(&key, children).await?;
-            reopen |= found
-                .iter()
-                .any(|it| it.fate == ChildFate::StartsAgain(Restart::Terminated));
+            let found = self.look_up(&view, children).await?;
+            reopen |= found.iter().any(|it| {
+                matches!(
+                    it.fate,
+                    ChildFate::GivesFailure | ChildFate::StartsAgain(Restart::Terminated)
+                )
+            });
             let failed = found.into_iter().filter(|it| it.fate == ChildFate::Rewound);
             next.extend(failed.map(|it| (InstanceKey::new(key.hub, it.child.instance), false)));
             if is_root || !matches!(advice, Advice::Rewind | Advice::FixCode) {
@@ -317,13 +345,13 @@ impl Router {
             };
             let parent = InstanceKey::new(key.hub, parent);
             view = self.client(&parent).view(&parent).await?;
-            if view.as_ref().is_none_or(|it| it.status != Status::Failed) {
+            let Some(failed) = view.as_ref().filter(|it| it.status == Status::Failed) else {
                 break;
-            }
+            };
             let is_reached = |it: &PlannedChild| {
                 it.instance == child.key.id
                     && it.condition == Condition::Always
-                    && it.fate(&parent.id, Some(&child)) == ChildFate::Rewound
+                    && it.fate(failed, Some(&child)) == ChildFate::Rewound
             };
             let children = self
                 .planned_children(&parent, &RewindOptions::default())
@@ -386,7 +414,9 @@ impl Router {
         };
         let key = InstanceKey::new(child.key.hub, instance.clone());
         let level = self.partitions().allowed_level();
-        Ok(self.rewind_subject(&key).await?.and_then(|(_, parent)| {
+        let found = self.rewind_subject(&key).await?;
+        let found = found.filter(|(parent, _)| child.may_be_child_of(parent));
+        Ok(found.and_then(|(_, parent)| {
             Some(Parent {
                 instance,
                 status: parent.status,
@@ -422,13 +452,13 @@ impl Router {
             return Ok(None);
         }
         let view = self.client(key).view(key).await?;
-        if view.is_none_or(|it| it.status != Status::Failed) {
+        let Some(view) = view.filter(|it| it.status == Status::Failed) else {
             return Ok(None);
-        }
+        };
         let children = self.planned_children(key, options).await?;
         let Descendants {
             found, unchecked, ..
-        } = self.descendants(key, children, Timestamp::EPOCH).await?;
+        } = self.descendants(&view, children, Timestamp::EPOCH).await?;
         if unchecked > 0 {
             tracing::warn!(
                 instance_id = key.id.as_str(),
@@ -455,13 +485,13 @@ impl Router {
     /// Returns what becomes of the children in the plan for the instance `root`, and of the children of those that run again.
     async fn descendants(
         &self,
-        root: &InstanceKey,
+        root: &InstanceView,
         children: Vec<PlannedChild>,
         now: Timestamp,
     ) -> Result<Descendants, ReadError> {
         let mut all = Descendants::default();
-        let mut rewound = VecDeque::new();
-        let mut next = Some((root.clone(), children));
+        let (mut rewound, mut read) = (VecDeque::new(), VecDeque::new());
+        let mut next = Some((root.clone().in_short(), children));
         while let Some((parent, mut children)) = next.take() {
             let room = CHILDREN_MAX - all.found.len();
             all.unchecked += children.len().saturating_sub(room);
@@ -473,48 +503,64 @@ impl Router {
                 }
                 fate => matches!(fate, ChildFate::Rewound | ChildFate::Reopened),
             };
-            rewound.extend(found.iter().filter(runs_again).cloned());
+            let again = found.iter().filter(runs_again);
+            rewound.extend(again.map(|it| (parent.clone(), it.clone())));
             all.found.extend(found);
-            if let Some(Descendant {
-                parent,
-                child,
-                fate,
-            }) = rewound.pop_front()
-            {
-                let key = InstanceKey::new(root.hub, child.instance.clone());
-                let mut children = Vec::new();
-                // The ID of a removed call may belong to another instance by now.
-                let subject = self
-                    .rewind_subject(&key)
-                    .await?
-                    .filter(|(view, _)| view.parent == Some(parent));
-                if let Some((_, subject)) = subject {
+            while next.is_none() {
+                if read.is_empty() {
+                    let group = rewound.drain(..rewound.len().min(AT_ONCE));
+                    let reads =
+                        Vec::from_iter(group.map(|(parent, it)| self.with_subject(parent, it)));
+                    read.extend(try_join_all(reads).await?);
+                }
+                let Some((Descendant { child, fate, .. }, subject)) = read.pop_front() else {
+                    break;
+                };
+                if let Some((view, subject)) = subject {
                     let plan = match fate {
                         ChildFate::StartsAgain(_) => {
                             rewind::plan_restart(&subject.events, self.partitions().allowed_level())
                         }
                         _ => {
-                            all.kept_events += subject.late_events.kept;
-                            all.dropped_events += subject.late_events.dropped;
+                            all.add_events(&subject);
                             self.plan(&subject, &child.options(), now)
                                 .unwrap_or_default()
                         }
                     };
+                    if fate == ChildFate::Rewound && all.compensated.is_none() {
+                        let level = self.partitions().allowed_level();
+                        let ignored = Compensation::ignored_by(&subject, &plan, level);
+                        all.compensated = ignored.map(|it| (child.instance.clone(), it));
+                    }
                     all.add(&child, &plan);
-                    children = plan.children;
+                    let mut children = plan.children;
+                    for it in &mut children {
+                        it.condition = within(child.condition, it.condition);
+                    }
+                    next = Some((view.in_short(), children));
                 }
-                for it in &mut children {
-                    it.condition = within(child.condition, it.condition);
-                }
-                next = Some((key, children));
             }
         }
         Ok(all)
     }
 
+    /// Reads the state of a descendant, unless its ID belongs to another instance by now.
+    async fn with_subject(
+        &self,
+        parent: InstanceView,
+        descendant: Descendant,
+    ) -> Result<(Descendant, Option<(InstanceView, Subject)>), ReadError> {
+        let key = InstanceKey::new(parent.key.hub, descendant.child.instance.clone());
+        let subject = self.rewind_subject(&key).await?;
+        Ok((
+            descendant,
+            subject.filter(|(view, _)| view.may_be_child_of(&parent)),
+        ))
+    }
+
     async fn look_up(
         &self,
-        parent: &InstanceKey,
+        parent: &InstanceView,
         children: Vec<PlannedChild>,
     ) -> Result<Vec<Descendant>, ReadError> {
         let lookups = children.into_iter().map(|it| self.descendant(parent, it));
@@ -524,14 +570,14 @@ impl Router {
 
     async fn descendant(
         &self,
-        parent: &InstanceKey,
+        parent: &InstanceView,
         child: PlannedChild,
     ) -> Result<Descendant, ReadError> {
-        let key = InstanceKey::new(parent.hub, child.instance.clone());
+        let key = InstanceKey::new(parent.key.hub, child.instance.clone());
         let view = self.client(&key).view(&key).await?;
         Ok(Descendant {
-            parent: parent.id.clone(),
-            fate: child.fate(&parent.id, view.as_ref()),
+            parent: parent.key.id.clone(),
+            fate: child.fate(parent, view.as_ref()),
             child,
         })
     }

@@ -167,6 +167,19 @@ impl longhaul_http_api::Hubs for ShownHubs {
         policy.by_hub.get(&hub).copied().unwrap_or(policy.by_status)
     }
 
+    fn retention_after(
+        &self,
+        name: &HubName,
+        change: &api::HubChange,
+    ) -> Result<RetentionAges, HubRefusal> {
+        let changes = hub_change::parse(change, self.message_max)?.into_iter();
+        let settings = changes.fold(self.registry.settings(name), |all, it| all.with(it));
+        Ok(match settings.retention {
+            Some(keep) => RetentionAges::same(keep.age()),
+            None => self.registry.retention_rules().of(name),
+        })
+    }
+
     fn is_dynamic(&self) -> bool {
         self.dynamic
     }

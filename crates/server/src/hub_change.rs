@@ -85,12 +85,7 @@ fn on_code_mismatch(text: &str) -> Result<OnCodeMismatch, String> {
 }
 
 fn retention(text: &str) -> Result<Keep, String> {
-    if let Some(warning) = duration::parse_compatibly(text)
-        .ok()
-        .and_then(|it| it.warning)
-    {
-        tracing::warn!("the retention of a task hub is ambiguous: {warning}");
-    }
+    duration::check_unambiguous(text).map_err(|ambiguous| ambiguous.to_string())?;
     match Age::from_text(text) {
         Some(Age::Never) => Ok(Keep::Forever),
         Some(Age::After(age)) if age <= AGE_MAX && age.subsec_nanos() == 0 => {
@@ -115,6 +110,7 @@ mod tests {
             payload_limit: payload_limit.map(str::to_owned),
             retention: retention.map(str::to_owned),
             on_code_mismatch: None,
+            confirm: None,
         };
         parse(&change, ByteCount::mib(64))
     }
@@ -146,6 +142,7 @@ mod tests {
                 payload_limit: Some("1MiB".to_owned()),
                 retention: Some("0s".to_owned()),
                 on_code_mismatch: Some(text.to_owned()),
+                confirm: None,
             };
             parse(&change, ByteCount::mib(64)).map(|settings| settings[0])
         };
@@ -168,6 +165,7 @@ mod tests {
             (Some("64MiB"), None, "below limits.message, which is 64MiB"),
             (Some("1MiB"), Some("7"), "as 30days"),
             (None, Some("500ms"), "whole seconds"),
+            (None, Some("6M"), "or 6months"),
             (None, Some("200years"), "up to 100 years"),
             (None, None, "changes nothing"),
         ] {

@@ -1,4 +1,4 @@
-//! Warns before a command creates a cluster beside one that serves the same data.
+//! Keeps a command from creating a cluster beside one that serves the same data.
 
 use std::time::{Duration, SystemTime};
 
@@ -26,12 +26,11 @@ pub(crate) async fn warning(bucket: &Bucket, id: &str) -> Option<String> {
     ))
 }
 
-/// Asks a user at a terminal whether to go on despite a warning, unless `is_agreed`. Scripts are only warned.
+/// Asks a user at a terminal whether to go on despite a warning, unless `is_agreed`. Fails if there is no terminal.
 pub(crate) fn agree(warning: &str, is_agreed: bool) -> anyhow::Result<()> {
-    let warning = format!("warning: {warning}");
     if is_agreed {
-        eprintln!("{warning}");
+        eprintln!("warning: {warning}");
         return Ok(());
     }
-    Ok(Session::of_process().agree_blocking(&warning)?)
+    Ok(Session::of_process().agree_blocking(warning)?)
 }

@@ -15,6 +15,7 @@ use longhaul_limiter::Pause;
 use longhaul_node::Machine;
 use longhaul_node::restore::{Backup, Contents, Replayed, if_new, restore};
 use longhaul_recovery::{Progress, ReplayError};
+use longhaul_types::Feature;
 use serde_json::json;
 
 use crate::args::RestoreArgs;
@@ -82,7 +83,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Warns or asks if the cluster `id` or a successor may still run.
+/// Asks for confirmation if the cluster `id` or a successor may still run.
 async fn look_for_others(bucket: &Bucket, id: &str, args: &RestoreArgs) -> anyhow::Result<()> {
     let warning = other_clusters::warning(bucket, id).await;
     warning.map_or(Ok(()), |it| other_clusters::agree(&it, args.yes))
@@ -121,10 +122,10 @@ async fn from_bucket(
         }
     };
     if !replayed.batch_jobs.is_empty() {
-        let when = if args.paused {
-            "when their task hubs are resumed; `longhaul batch cancel ID` ends one"
+        let when = if args.resume {
+            "at the start, unless you restore without --resume"
         } else {
-            "at the start, unless you restore with --paused"
+            "when their task hubs are resumed; `longhaul batch cancel ID` ends one"
         };
         notes += &format!(
             "these batch jobs go on {when}: {}\n",
@@ -267,7 +268,7 @@ pub fn verify(url: &Location, args: &VerifyArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Checks the contents against the configuration, and pauses the task hubs if that is asked for.
+/// Checks the contents against the configuration, and pauses the task hubs unless `--resume` is given.
 fn adapt(
     args: &RestoreArgs,
     contents: &mut Contents,
@@ -275,15 +276,19 @@ fn adapt(
     machine: &Machine,
 ) -> anyhow::Result<()> {
     check_partitions(args, contents, loaded)?;
-    if args.paused {
+    if !args.resume {
         for (hub, Pause { reason, .. }) in contents.pauses() {
             eprintln!(
                 "warning: the task hub {hub} was paused already, with the reason {reason:?}; resuming it ends that pause, too"
             );
         }
+        let reason = match loaded.config.node.compatible_with.has(Feature::DataFormat6) {
+            true => Pause::RESTORED,
+            false => Pause::RESTORED_BEFORE_0_6,
+        };
         let pause = Pause {
             since: u64::try_from(machine.clock.now().seconds).unwrap_or(0),
-            reason: Pause::RESTORED.to_owned(),
+            reason: reason.to_owned(),
         };
         contents.pause(&pause, http_api::is_shown)?;
     }
@@ -339,11 +344,11 @@ fn summary(
             )
         }
     };
-    let paused = match args.paused {
-        true => {
+    let paused = match args.resume {
+        false => {
             "all task hubs are paused, with their batch jobs and their retention; resume each with `longhaul hub resume NAME`\n"
         }
-        false => "",
+        true => "",
     };
     format!(
         "restored {partitions} partitions of cluster {cluster} as of {time} into {}\n{divided}{keys}\n{notes}{paused}{NEXT_STEPS}\n",

@@ -110,6 +110,7 @@ impl Server {
         components.partition.skips_time = setup.skips_time;
         let node = NodeSetup {
             config,
+            sets_retention: setup.loaded.sets_section("retention"),
             machine,
             components,
             readiness: &gateway.readiness,
@@ -128,12 +129,14 @@ impl Server {
         let of_gateway = gateway.findings(machine.clock.clone());
         let second_cluster = node.second_cluster.clone();
         let storage = node.storage_health.clone();
+        let hubs = Arc::downgrade(&node.hubs);
         let findings = move || {
             let of_node = second_cluster.findings().into_iter().chain(ignored.clone());
             of_gateway()
                 .into_iter()
                 .chain(of_node)
                 .chain(storage.findings())
+                .chain(hubs.upgrade().and_then(|it| it.retention_finding()))
                 .collect()
         };
         let admin = Admin::start(

@@ -39,6 +39,7 @@ pub fn repartition(
     for ended in deliver_all(from, old)? {
         state.clock = state.clock.max(ended.clock);
         state.level = state.level.max(ended.level);
+        state.horizon.merge(ended.horizon);
         state.purges_blobs.extend(ended.purges_blobs);
     }
     let first = from

@@ -9,16 +9,18 @@ use crate::excerpt;
 
 /// The error for a text that is not clearly one duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct InvalidDuration(String);
-
-/// A duration, with a warning if its text may mean another one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reading {
-    /// The duration.
-    pub duration: Duration,
-    /// Says how the text was read, and how to write it clearly.
-    pub warning: Option<String>,
+pub enum InvalidDuration {
+    /// It is no duration at all. Has the quoted text.
+    #[error("{0} is not a duration; use a number and a unit, such as 30s, 2m, 1h30m or 7days")]
+    Malformed(String),
+    /// People would read it in different ways.
+    #[error("{text} is ambiguous; {advice}")]
+    Ambiguous {
+        /// The quoted text.
+        text: String,
+        /// How to write it clearly.
+        advice: String,
+    },
 }
 
 /// Parses a duration.
@@ -26,31 +28,26 @@ pub struct Reading {
 /// # Errors
 /// The text is malformed or ambiguous. The message has the right form.
 pub fn parse(text: &str) -> Result<Duration, InvalidDuration> {
-    let (duration, parts) = sum(text).ok_or_else(|| malformed(text))?;
-    match ambiguity(&parts) {
-        Some(advice) => Err(ambiguous(text, advice)),
+    let quoted = || excerpt::quoted(text);
+    let (duration, parts) = sum(text).ok_or_else(|| InvalidDuration::Malformed(quoted()))?;
+    match parts.iter().find_map(Part::ambiguity) {
+        Some(advice) => Err(InvalidDuration::Ambiguous {
+            text: quoted(),
+            advice,
+        }),
         None => Ok(duration),
     }
 }
 
-/// Parses a duration like [`parse`], but keeps the meaning that release 0.3 gave to an ambiguous text, because scripts and
-/// configuration files may rely on it.
+/// Rejects an ambiguous duration in a value that may also be something else, such as a time or `never`.
 ///
 /// # Errors
-/// The text is malformed, or it is ambiguous and no release has accepted it.
-pub fn parse_compatibly(text: &str) -> Result<Reading, InvalidDuration> {
-    let (duration, parts) = sum(text).ok_or_else(|| malformed(text))?;
-    let advice = ambiguity(&parts);
-    let was_refused =
-        |part: &Part<'_>| part.unit != MONTHS && part.unit.contains(char::is_uppercase);
-    if let Some(advice) = advice.filter(|_| parts.iter().any(was_refused)) {
-        return Err(ambiguous(text, advice));
+/// [`InvalidDuration::Ambiguous`].
+pub fn check_unambiguous(text: &str) -> Result<(), InvalidDuration> {
+    match parse(text) {
+        Err(ambiguous @ InvalidDuration::Ambiguous { .. }) => Err(ambiguous),
+        Ok(_) | Err(InvalidDuration::Malformed(_)) => Ok(()),
     }
-    let warning = advice.map(|advice| {
-        let (text, read) = (excerpt::quoted(text), humantime::format_duration(duration));
-        format!("{text} is read as {read}; {advice}")
-    });
-    Ok(Reading { duration, warning })
 }
 
 /// The unit that `humantime` reads as months, and most people as minutes.
@@ -85,26 +82,19 @@ fn sum(text: &str) -> Option<(Duration, Vec<Part<'_>>)> {
     }
 }
 
-/// Returns how to write the duration clearly, if it is not.
-fn ambiguity(parts: &[Part<'_>]) -> Option<&'static str> {
-    parts.iter().find_map(|part| {
-        if part.unit == MONTHS {
-            return Some("write m for minutes, such as 5m, or months, such as 5months");
+impl Part<'_> {
+    /// Returns how to write this part clearly, if it is not.
+    fn ambiguity(&self) -> Option<String> {
+        let digits = self.number.replace(char::is_whitespace, "");
+        let (number, unit) = (excerpt::of(&digits), self.unit);
+        if unit == MONTHS {
+            return Some(format!(
+                "write {number}m for minutes, or {number}months for months"
+            ));
         }
-        let has_gap = part.number.contains(char::is_whitespace);
-        has_gap.then_some("write each number without spaces and with a unit, such as 1m 30s")
-    })
-}
-
-fn malformed(text: &str) -> InvalidDuration {
-    let text = excerpt::quoted(text);
-    InvalidDuration(format!(
-        "{text} is not a duration; use a number and a unit, such as 30s, 2m, 1h30m or 7days"
-    ))
-}
-
-fn ambiguous(text: &str, advice: &str) -> InvalidDuration {
-    InvalidDuration(format!("{} is ambiguous; {advice}", excerpt::quoted(text)))
+        (digits != self.number)
+            .then(|| format!("write {number}{unit}, or give each number a unit, as in 1m 30s"))
+    }
 }
 
 #[cfg(test)]
@@ -135,9 +125,9 @@ mod tests {
     #[test]
     fn other_texts_are_refused_with_the_right_form() {
         for (text, says) in [
-            ("5M", "5m, or months"),
-            ("1h30M", "5m, or months"),
-            ("1 30s", "1m 30s"),
+            ("5M", "write 5m for minutes, or 5months for months"),
+            ("1h30M", "write 30m for minutes, or 30months for months"),
+            ("1 30s", "write 130s, or give each number a unit"),
             ("", "such as 30s"),
             ("120", "such as 30s"),
             ("1m30", "such as 30s"),
@@ -153,15 +143,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn ambiguous_texts_of_earlier_releases_keep_their_meaning_with_a_warning() {
-        let warning = |text| parse_compatibly(text).map(|it| it.warning.unwrap_or_default());
-        assert!(warning("6M").is_ok_and(|it| it.starts_with("\"6M\" is read as 6months;")));
-        assert!(warning("1 30s").is_ok_and(|it| it.contains("is read as 2m 10s;")));
-        assert_eq!(warning("6months"), Ok(String::new()));
-        assert!(warning("1H30M").is_err());
-    }
-
     proptest! {
         #[test]
         fn printed_durations_are_read_back(seconds: u64, shift in 0..64_u32, nanos in 0..1_000_000_000_u32) {
@@ -172,11 +153,12 @@ mod tests {
         }
 
         #[test]
-        fn every_text_of_earlier_releases_keeps_its_meaning(
+        fn an_accepted_text_has_the_meaning_that_earlier_releases_gave_it(
             text in "( ?[0-9]{1,3}( [0-9]|\\.[0-9])? ?(ms|µs|s|min|m|h|days|w|M|y) ?){1,3}",
         ) {
-            let read = parse_compatibly(&text).map(|it| it.duration);
-            prop_assert_eq!(read.ok(), humantime::parse_duration(&text).ok());
+            if check_unambiguous(&text).is_ok() {
+                prop_assert_eq!(parse(&text).ok(), humantime::parse_duration(&text).ok());
+            }
         }
     }
 }

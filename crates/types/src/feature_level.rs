@@ -21,7 +21,10 @@ impl FeatureLevel {
     pub const V0_4: Self = Self(Release::V0_4.protocol());
 
     /// The level of release 0.5.
-    pub const V0_5: Self = Self(Feature::DataFormat5.protocol());
+    pub const V0_5: Self = Self(Release::V0_5.protocol());
+
+    /// The level of release 0.6.
+    pub const V0_6: Self = Self(Feature::DataFormat6.protocol());
 
     /// The level with all features of this build.
     pub const CURRENT: Self = Self(Release::Current.protocol());

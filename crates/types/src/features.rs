@@ -194,6 +194,25 @@ features! {
     CodeMismatchHolds: 8, Catalog, "hold work on a code mismatch",
         "A code mismatch fails its work, even with `hubs.on_code_mismatch = \"hold\"`. `hub set --on-code-mismatch` and `retry \
          --no-hold` are unavailable.";
+
+    DataFormat6: 9, Catalog, "write data format 6",
+        "Data directories and backups remain readable by 0.5.0.";
+    Descendants: 9, Catalog, "track the descendants of instances",
+        "A recursive [termination](behavior.md#descendants) stops at instances that have finished or continued as new, and terminating \
+         a finished instance does nothing. A recursive purge is rejected if a 0.5 node leads a partition of its sub-orchestrations.";
+    ExportHorizon: 9, Catalog, "guarantee that an export misses nothing",
+        "[Exports](behavior.md#exports) list an instance 10 seconds after it has finished, and can miss it if a commit takes longer \
+         or a clock is corrected.";
+    ReplicatedRetention: 9, Catalog, "store its retention settings",
+        "Each node applies its own `[retention]` settings, and backups do not contain them.";
+    ScheduleQueues: 9, Catalog, "queue the runs of cron schedules",
+        "New cron schedules get `--overlap skip`, and [`--overlap queue`](../develop/schedules.md#overlapping-runs) and `schedule \
+         backfill` are unavailable. A schedule does not wait for a run that you rewind or restart.";
+    RewindRemovesStepsAfterEnd: 9, Catalog, "remove the steps that follow the end of an instance in a rewind",
+        "If a worker has started steps after it saw a termination, the reopened instance can fail with a nondeterminism error.";
+    AcknowledgedEvents: 9, Catalog, "drop only the kept events in a rewind",
+        "Completed and terminated instances drop external events without an error, and so do failed ones beyond their \
+         [limit](../develop/rewinding.md#events-sent-after-the-failure). `--drop-events` needs `--from`.";
 }
 
 /// The refusal of a request that needs a feature which not all nodes are known to have.
@@ -266,7 +285,8 @@ mod tests {
             let features = Feature::ALL.iter();
             features.filter(|it| it.protocol() == version).count()
         };
-        assert_eq!([1, 2, 3, 4, 5, 6, 7].map(count), [0, 1, 3, 1, 1, 20, 14]);
+        let counts = [1, 2, 3, 4, 5, 6, 7, 8].map(count);
+        assert_eq!(counts, [0, 1, 3, 1, 1, 20, 14, 18]);
     }
 
     #[test]

@@ -34,7 +34,7 @@ pub use on_code_mismatch::OnCodeMismatch;
 pub use partition::{PartitionCount, PartitionId};
 pub use partition_map::PartitionMap;
 pub use release::Release;
-pub use retention::{RetentionAges, RetentionPolicy};
+pub use retention::{RetentionAges, RetentionPolicy, RetentionRules};
 pub use status::Status;
 pub use timestamp::Timestamp;
 pub use trace_parent::TraceParent;

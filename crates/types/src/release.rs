@@ -15,13 +15,15 @@ pub enum Release {
     V0_3,
     /// Release 0.4.
     V0_4,
+    /// Release 0.5.
+    V0_5,
     /// The release of this build.
     Current,
 }
 
 impl Release {
     /// The releases before that of this build, the oldest first.
-    pub const EARLIER: [Self; 4] = [Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4];
+    pub const EARLIER: [Self; 5] = [Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5];
 
     /// Returns the newest version of the protocol between nodes that the release speaks. Two releases can have the same.
     #[must_use]
@@ -31,6 +33,7 @@ impl Release {
             Self::V0_2 => 5,
             Self::V0_3 => 6,
             Self::V0_4 => 7,
+            Self::V0_5 => 8,
             Self::Current => Feature::NEWEST_PROTOCOL,
         }
     }
@@ -50,6 +53,7 @@ impl fmt::Display for Release {
             Self::V0_2 => "0.2",
             Self::V0_3 => "0.3",
             Self::V0_4 => "0.4",
+            Self::V0_5 => "0.5",
             Self::Current => concat!(
                 env!("CARGO_PKG_VERSION_MAJOR"),
                 ".",

@@ -153,6 +153,7 @@ impl<'a> Owner<'a> {
             | ListRow::Queued(_)
             | ListRow::Numbers(_)
             | ListRow::Child(_)
+            | ListRow::Detached(_)
             | ListRow::Blob(_) => None,
         }
     }

@@ -10,7 +10,7 @@ use longhaul_http_types::{ScheduleStatus, Time};
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
 pub use self::interval::{Interval, LocalTime, SCHEDULE_ID_CHARS_MAX, Sdk, manual_run_id};
-pub use self::problems::{Check, Mailbox, duplicate_id, last_error};
+pub use self::problems::{Check, Mailbox, Runs, duplicate_id, last_error};
 
 /// The two kinds of schedules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

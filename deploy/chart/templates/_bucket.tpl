@@ -23,12 +23,14 @@
 {{- with .Values.restore -}}
 {{- if and .url .claimName }}{{ fail "restore.url and restore.claimName both name a backup: set only one" }}{{ end -}}
 {{- if and .claimName (or .at .cluster) }}{{ fail "restore.at and restore.cluster need restore.url; restore.path chooses a backup in a claim" }}{{ end -}}
+{{- if and .url (regexMatch "^.{11}[0-9:.,]+ *$" .at) }}{{ fail (printf "restore.at has no time zone: write '%s UTC', or add your offset, such as +01:00" .at) }}{{ end -}}
 {{- if or .url .claimName -}}
   {{- $args := list "restore" (default (printf "/backups/%s" .path) .url) "--if-new" -}}
   {{- with .partitions }}{{ $args = append $args (printf "--partitions=%d" (int .)) }}{{ end -}}
   {{- with .at }}{{ $args = append $args (print "--at=" .) }}{{ end -}}
   {{- with .cluster }}{{ $args = append $args (print "--cluster=" .) }}{{ end -}}
-  {{- if .paused }}{{ $args = append $args "--paused" }}{{ end -}}
+  {{- if .resume }}{{ $args = append $args "--resume" }}{{ end -}}
+  {{- if .force }}{{ $args = append $args "--yes" }}{{ end -}}
   {{- toJson $args -}}
 {{- end -}}
 {{- end -}}

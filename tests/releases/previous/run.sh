@@ -3,13 +3,13 @@
 # Arguments name the SDKs (default: all five). LONGHAUL_BIN names the binary (default: this checkout's release build).
 # The last line printed is "N passed, M failed, K skipped".
 set -euo pipefail
-commit=53d1c635
+commit=dd2dedfb
 
-# These scenarios test the old manual or the old upgrade paths rather than a user's program. Their current versions replace them.
+# These scenarios test the old upgrade paths rather than a user's program. Their current versions replace them.
 python_exceptions=(
-    --deselect=scenarios/test_demo.py::test_the_guide
-    --deselect=scenarios/test_task_queues_page.py::test_the_page_works_as_written
-    --deselect=scenarios/test_waiting_work.py::test_a_backlog_of_the_last_release_is_indexed_despite_kills
+    --deselect=scenarios/test_deployments.py::test_no_version_has_drained_while_a_leader_cannot_count_activities
+    --deselect=scenarios/test_task_queues.py::test_a_cluster_takes_task_queues_after_its_upgrade
+    --deselect=scenarios/test_waiting_work.py::test_a_backlog_of_release_0_3_is_indexed_despite_kills
     --ignore=scenarios/test_releases.py
 )
 
@@ -29,7 +29,7 @@ mkdir "$scratch/sources"
 git -C "$root" archive "$commit" | tar --extract --directory "$scratch/sources"
 cd "$scratch/sources"
 git init --quiet
-git apply --unidiff-zero "$here/exceptions.patch"
+git apply --unidiff-zero --allow-empty "$here/exceptions.patch"
 
 [ $# -gt 0 ] || set -- python javascript java dotnet go
 passed=0 failed=0 skipped=0

@@ -97,6 +97,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.6.1</version>
         <configuration>
+          <!-- Otherwise the JVM drops the message of an exception that is thrown often, which some scenarios check. -->
+          <argLine>-XX:-OmitStackTraceInFastThrow</argLine>
           <includes>
             <include>**/*Scenarios.java</include>
           </includes>

@@ -7,6 +7,7 @@ import { useDeletion } from "../api/deletions";
 import { why } from "../api/queries";
 import type { ActionName, Orchestration } from "../api/types";
 import { command, inputOptions, type Option } from "../logic/cli";
+import { hasDueTime } from "../logic/schedules";
 import { FormDialog } from "../parts/Dialog";
 import { Check, JsonField, TextField } from "../parts/Field";
 import { EventNameField } from "./EventNameField";
@@ -79,7 +80,8 @@ const ABOUT: Record<SimpleAction, About> = {
     title: "Terminate",
     verb: "Terminate",
     danger: true,
-    means: "The orchestration ends immediately. Running activities are not interrupted, but their results are ignored.",
+    means:
+      "The orchestration ends immediately, unless it has finished, and its queued activities are dropped. Running activities are not interrupted, but their results are ignored.",
     fields: ["reason", "recursive"],
     path: "terminate",
     body: (form) => ({ ...withReason(form), recursive: form.recursive }),
@@ -125,7 +127,7 @@ export function ActionDialog({
     input: "",
     reason: "",
     recursive: true,
-    newId: true,
+    newId: !hasDueTime(id),
   }));
   const set = (part: Partial<Form>) => setForm((old) => ({ ...old, ...part }));
   const navigate = useNavigate();

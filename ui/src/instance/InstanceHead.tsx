@@ -4,6 +4,7 @@ import type { Orchestration } from "../api/types";
 import { Tags } from "../list/columns";
 import { readable } from "../logic/json";
 import { count } from "../logic/numbers";
+import { eventNames } from "../logic/rewinds";
 import { displayName } from "../logic/steps";
 import { Crumbs } from "../parts/Crumbs";
 import { Sign, StatusSign, toneOf } from "../parts/Status";
@@ -74,7 +75,7 @@ export function InstanceHead({ hub, instance }: { hub: string; instance: Orchest
           {instance.lateEvents && (
             <Fact name="Late events">
               {count(instance.lateEvents.kept)} kept for a rewind
-              {instance.lateEvents.dropped > 0 && `, ${count(instance.lateEvents.dropped)} dropped`}
+              {eventNames(instance.lateEvents)}
             </Fact>
           )}
           {customStatus !== undefined && (

@@ -6,7 +6,7 @@ import { change, path } from "../api/client";
 import { rewindPlan, steps } from "../api/queries";
 import type { Orchestration } from "../api/types";
 import { command } from "../logic/cli";
-import { fieldsOf, flagsOf, keyOf, type Start, startOf, startsOf } from "../logic/rewinds";
+import { fieldsOf, flagsOf, keyOf, restarts, type Start, startOf, startsOf } from "../logic/rewinds";
 import { Advice } from "../parts/Advice";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
@@ -35,13 +35,25 @@ export function RewindDialog({
 
   const plain = useQuery({ ...rewindPlan(hub, id), enabled: hasFailed });
   const choices = plain.data?.choices?.filter((choice) => choice.instanceId === id) ?? [];
-  const obvious = choices.length === 1 ? startOf(choices[0]!) : choices.length === 0 && !needsStep ? {} : undefined;
+  // Only the user can tell that nothing was undone.
+  const onlyFailed = choices.find((choice) => choice.onlyFailed);
+  const only = choices.length === 1 && !onlyFailed ? startOf(choices[0]!) : undefined;
+  const obvious = choices.length === 0 && !needsStep ? {} : only;
   const start = picked ?? obvious;
   const options = { ...start, dropEvents, reopen: !hasFailed || choices.some((choice) => choice.reopen) };
   const plan = useQuery({ ...rewindPlan(hub, id, options), enabled: start !== undefined });
   const history = useQuery(steps(hub, id)).data?.items ?? [];
   const starts = startsOf(history, plain.data, start);
-  if (!needsStep) starts.unshift([{}, hasFailed ? "Only what failed" : "From where it was terminated"]);
+  if (!needsStep) {
+    starts.unshift([
+      onlyFailed ? startOf(onlyFailed) : {},
+      hasFailed ? "Only what failed" : "From where it was terminated",
+    ]);
+  }
+  // A confirmation holds only for the options for which it was given.
+  const [confirmed, setConfirmed] = useState<string>();
+  const asked = JSON.stringify(fieldsOf(options));
+  const needsConfirmation = restarts(plan.data?.warnings) && !plan.data?.rejection;
 
   const client = useQueryClient();
   const act = useMutation({
@@ -60,7 +72,9 @@ export function RewindDialog({
   const obstacle = (): string | undefined => {
     if (start === undefined) return "Choose where to start.";
     if (plan.isPending || plain.isLoading) return "The server is still checking what runs again.";
-    return plan.error ? "This orchestration cannot be rewound." : undefined;
+    if (plan.error) return "This orchestration cannot be rewound.";
+    if (plan.data.rejection) return "This rewind would give a wrong result.";
+    return needsConfirmation && confirmed !== asked ? "Confirm that the sub-orchestrations start over." : undefined;
   };
   // The choices replace the advice, unless that also concerns other orchestrations.
   const advice = choices.length > 0 && choices.length === plain.data?.choices?.length ? undefined : plain.data?.advice;
@@ -76,7 +90,7 @@ export function RewindDialog({
       onClose={onClose}
     >
       <p className="soft">
-        {choices.length > 1
+        {choices.length > 1 || onlyFailed
           ? "The code continued after a step failed. Longhaul cannot tell whether the later steps undid earlier ones."
           : "Steps keep their results, unless they are listed below. Nothing that has already happened is undone."}
       </p>
@@ -103,8 +117,12 @@ export function RewindDialog({
           onChange={(key) => setPicked(starts.find(([one]) => keyOf(one) === key)?.[0])}
         />
       )}
-      {start?.from && history.some((step) => step.kind === "event") && (
-        <Check label="Remove the events that arrived after this step" value={dropEvents} onChange={setDropEvents} />
+      {(dropEvents || plan.data?.lateEvents || (start?.from && history.some((step) => step.kind === "event"))) && (
+        <Check
+          label={start?.from ? "Remove the events that arrived after this step" : "Drop the late events"}
+          value={dropEvents}
+          onChange={setDropEvents}
+        />
       )}
       {start &&
         (plan.data ? (
@@ -114,6 +132,13 @@ export function RewindDialog({
         ) : (
           <Loading />
         ))}
+      {start && needsConfirmation && (
+        <Check
+          label="Start these sub-orchestrations over"
+          value={confirmed === asked}
+          onChange={(isSure) => setConfirmed(isSure ? asked : undefined)}
+        />
+      )}
       <TextField label="Reason" value={reason} onChange={setReason} hint="Stored in the history." autoFocus />
     </FormDialog>
   );

@@ -1,6 +1,7 @@
 /** Shows what a rewind would run again, before the user confirms it. */
 import type { RewindPlan, RewoundActivity } from "../api/types";
 import { count, plural } from "../logic/numbers";
+import { eventNames } from "../logic/rewinds";
 import { InstanceLink } from "../parts/Links";
 import { Phrase } from "../parts/Prose";
 
@@ -24,11 +25,13 @@ export function RewindPreview({ hub, plan }: { hub: string; plan: RewindPlan }) 
       <p>
         <strong>{again === 0 ? "No step runs again." : `${plural(again, "step")} ${verb} run again.`}</strong>{" "}
         {kept > 0 && `${plural(kept, "result")} will be kept.`}
-        {lateEvents && lateEvents.kept > 0 && ` ${plural(lateEvents.kept, "late event")} will be delivered.`}
+        {lateEvents && ` ${plural(lateEvents.kept, "late event")} will be delivered${eventNames(lateEvents)}.`}
       </p>
-      {lateEvents && lateEvents.dropped > 0 && (
+      {plan.rejection !== undefined && (
         <div className="note warning">
-          Dropped over the limit: {plural(lateEvents.dropped, "event")}. Resend dropped events after the rewind.
+          <span>
+            <strong>This rewind is rejected:</strong> {plan.rejection}.
+          </span>
         </div>
       )}
       {warnings.map(({ kind, text, textParts }) => (

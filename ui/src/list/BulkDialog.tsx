@@ -8,7 +8,7 @@ import { change, path } from "../api/client";
 import type { Batch, BatchAction, BatchPlan, BatchRequest } from "../api/types";
 import { command, inZone } from "../logic/cli";
 import { count, plural } from "../logic/numbers";
-import { fieldsOf, flagsOf, type RewindOptions } from "../logic/rewinds";
+import { fieldsOf, flagsOf, restarts, type RewindOptions } from "../logic/rewinds";
 import { FormDialog } from "../parts/Dialog";
 import { ErrorNote, Loading } from "../parts/ErrorNote";
 import { Check, TextField } from "../parts/Field";
@@ -78,14 +78,18 @@ export function BulkDialog({
     onSuccess: ({ id }) => void navigate({ to: "/hubs/$hub/batches/$id", params: { hub, id } }),
   });
 
+  const [mayRestart, setMayRestart] = useState(false);
+  const needsConfirmation = restarts(plan.data?.rewinds?.warnings.map(({ warning }) => warning));
   const missing =
     plan.data === undefined
       ? "The server is still counting the orchestrations."
       : plan.data.eligible === 0 && plan.data.complete
         ? "None of them allows this action."
-        : byFilter && confirm !== hub
-          ? "Type the name of the task hub first."
-          : undefined;
+        : needsConfirmation && !mayRestart
+          ? "Confirm that the sub-orchestrations start over."
+          : byFilter && confirm !== hub
+            ? "Type the name of the task hub first."
+            : undefined;
   return (
     <FormDialog
       title={`${about.title} ${byFilter ? "all matches" : plural(which.instanceIds.length, "orchestration")}`}
@@ -119,6 +123,9 @@ export function BulkDialog({
     >
       <p className="soft">{about.means}</p>
       {action === "rewind" && <BulkRewind hub={hub} options={typed} onChange={setTyped} rewinds={plan.data?.rewinds} />}
+      {needsConfirmation && (
+        <Check label="Start these sub-orchestrations over" value={mayRestart} onChange={setMayRestart} />
+      )}
       {plan.error ? <ErrorNote error={plan.error} /> : plan.data ? <Plan plan={plan.data} /> : <Loading />}
       {action === "retry" && <ForceRetry sample={plan.data?.sample ?? []} value={force} onChange={setForce} />}
       {action !== "restart" && action !== "purge" && (

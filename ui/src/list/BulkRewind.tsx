@@ -2,7 +2,7 @@
 import type { BatchRewinds, RewindChoice } from "../api/types";
 import { RewindChoices } from "../instance/RewindChoices";
 import { count, plural } from "../logic/numbers";
-import { fieldsOf, type RewindOptions } from "../logic/rewinds";
+import { eventNames, fieldsOf, type RewindOptions } from "../logic/rewinds";
 import { Check, TextField } from "../parts/Field";
 import { InstanceLink } from "../parts/Links";
 import { Phrase } from "../parts/Prose";
@@ -17,12 +17,13 @@ interface Props {
 
 export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
   const set = (part: RewindOptions) => onChange({ ...options, ...part });
-  const of = ({ from, call, failedCall = false, reopen }: RewindChoice) => ({
+  const of = ({ from, call, failedCall = false, onlyFailed, reopen }: RewindChoice) => ({
     ...options,
     ...(reopen && { reopen }),
     from,
     call: failedCall ? undefined : call,
     failedCall,
+    onlyFailed,
   });
   return (
     <>
@@ -34,7 +35,7 @@ export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
       <TextField
         label="From step"
         value={options.from ?? ""}
-        onChange={(from) => set({ from, call: undefined })}
+        onChange={(from) => set({ from, call: undefined, onlyFailed: undefined })}
         placeholder="Only what failed"
         hint="This activity or sub-orchestration and all later steps run again. Orchestrations without it are skipped."
       />
@@ -50,17 +51,26 @@ export function BulkRewind({ hub, options, onChange, rewinds }: Props) {
         value={options.reopen ?? false}
         onChange={(reopen) => set({ reopen })}
       />
+      {(options.dropEvents || rewinds?.lateEvents) && (
+        <Check
+          label={options.from ? "Remove the events that arrived after this step" : "Drop the late events"}
+          value={options.dropEvents ?? false}
+          onChange={(dropEvents) => set({ dropEvents })}
+        />
+      )}
       {rewinds && rewinds.checked > 0 && <Summary hub={hub} rewinds={rewinds} />}
     </>
   );
 }
 
-function Summary({ hub, rewinds: { checked, steps, warnings } }: { hub: string; rewinds: BatchRewinds }) {
+function Summary({ hub, rewinds }: { hub: string; rewinds: BatchRewinds }) {
+  const { checked, steps, warnings, lateEvents } = rewinds;
   return (
     <div className="stack" role="group" aria-label="What runs again">
       <p>
         {steps.length === 0 ? "No step runs" : "These steps run"} again in the {plural(checked, "orchestration")}{" "}
         checked.
+        {lateEvents && ` ${plural(lateEvents.kept, "late event")} will be delivered${eventNames(lateEvents)}.`}
       </p>
       {steps.length > 0 && (
         <ul className="sample">

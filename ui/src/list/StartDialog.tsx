@@ -11,7 +11,7 @@ import { usePreference } from "../logic/preferences";
 import { readTags, writeTags } from "../logic/tags";
 import { timeOfField } from "../logic/time";
 import { FormDialog } from "../parts/Dialog";
-import { Check, JsonField, TextField } from "../parts/Field";
+import { ChoiceField, JsonField, TextField } from "../parts/Field";
 import { TimeField } from "../parts/TimeField";
 import { useObstacle } from "../parts/useObstacle";
 
@@ -22,9 +22,29 @@ interface Props {
   onClose: () => void;
 }
 
+/** What happens to an existing instance with the same ID. */
+const EXISTING = [
+  ["keep", "Keep it, and start nothing"],
+  ["replace-finished", "Replace it if it has finished"],
+  ["replace", "Replace it even if it is running"],
+] as const;
+
+interface Form {
+  name: string;
+  id: string;
+  version: string;
+  input: string;
+  tags: string;
+  at: string;
+  existing: (typeof EXISTING)[number][0];
+}
+
+const EMPTY: Form = { name: "", id: "", version: "", input: "", tags: "", at: "", existing: "keep" };
+
 export function StartDialog({ hub, like, onClose }: Props) {
-  const [form, setForm] = useState({ name: "", id: "", version: "", input: "", tags: "", at: "", replace: false });
-  const set = (part: Partial<typeof form>) => setForm((old) => ({ ...old, ...part }));
+  const [form, setForm] = useState(EMPTY);
+  const set = (part: Partial<Form>) => setForm((old) => ({ ...old, ...part }));
+  const existing = form.id.trim() === "" ? "keep" : form.existing;
   const known = useQuery(names(hub)).data?.orchestrations ?? [];
   const model = useQuery({
     ...orchestration(hub, like ?? ""),
@@ -45,7 +65,7 @@ export function StartDialog({ hub, like, onClose }: Props) {
       change<{ instanceId: string }>(
         "POST",
         `${path("hubs", hub)}/orchestrations`,
-        asStart({ ...form, at }, tags.tags),
+        asStart({ ...form, at, existing }, tags.tags),
       ),
     onSuccess: ({ instanceId }) => {
       void client.invalidateQueries({ queryKey: [hub] });
@@ -63,7 +83,7 @@ export function StartDialog({ hub, like, onClose }: Props) {
       reason={
         form.name.trim() === ""
           ? "Enter the name of the orchestration."
-          : (tags.wrong ?? (form.replace ? replaceObstacle : undefined))
+          : (tags.wrong ?? (existing === "replace" ? replaceObstacle : undefined))
       }
       needs={{ right: "start", hub }}
       command={command("instance start", [form.name.trim() || "NAME"], {
@@ -73,7 +93,8 @@ export function StartDialog({ hub, like, onClose }: Props) {
         ...inputOptions(form.input),
         tag: Object.entries(tags.tags).map(([key, value]) => `${key}=${value}`),
         at,
-        replace: form.replace,
+        "replace-finished": existing === "replace-finished",
+        replace: existing === "replace",
       })}
       onSubmit={() => start.mutate()}
       onClose={onClose}
@@ -103,10 +124,11 @@ export function StartDialog({ hub, like, onClose }: Props) {
         <TimeField label="Start at" value={form.at} onChange={(at) => set({ at })} />
       </div>
       {form.id.trim() !== "" && (
-        <Check
-          label="Replace a running instance with the same ID"
-          value={form.replace}
-          onChange={(replace) => set({ replace })}
+        <ChoiceField
+          label="If the ID is taken"
+          value={existing}
+          choices={EXISTING}
+          onChange={(choice) => set({ existing: choice })}
         />
       )}
     </FormDialog>
@@ -117,10 +139,7 @@ function copied({ name, version = "", tags, input }: Orchestration) {
   return { name, version, tags: writeTags(tags ?? {}), input: readable(input?.text ?? "") };
 }
 
-function asStart(
-  form: { name: string; id: string; version: string; input: string; at: string; replace: boolean },
-  tags: Record<string, string>,
-): StartRequest {
+function asStart(form: Form, tags: Record<string, string>): StartRequest {
   return {
     name: form.name.trim(),
     ...(form.id.trim() && { instanceId: form.id.trim() }),
@@ -128,6 +147,7 @@ function asStart(
     ...(form.input.trim() && { inputText: form.input }),
     ...(form.at && { scheduledStart: form.at }),
     ...(Object.keys(tags).length > 0 && { tags }),
-    ...(form.replace && { replace: true }),
+    ...(form.existing === "replace-finished" && { replaceFinished: true }),
+    ...(form.existing === "replace" && { replace: true }),
   };
 }

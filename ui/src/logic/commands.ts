@@ -18,6 +18,7 @@ const SWITCHES = [
   "--dry-run",
   "--raw",
   "--reopen",
+  "--only-failed",
   "--force",
 ];
 const SHOWN_ON_INSTANCE = ["why", "get"];

@@ -74,7 +74,6 @@ export function problemsOf({ asOf, causes, attention, failing, health }: Evidenc
   const isRepeated = ({ kind, whatParts = [] }: Finding) => {
     const names = whatParts.filter((part) => part.kind === "name" && part.text !== hub).map(({ text }) => text);
     const isNamed = (name: string | undefined) => names.length === 0 || names.includes(name ?? "");
-    if (kind === "signals-dropped") return entities.some(({ dropped }) => dropped !== undefined);
     if (kind === "activity-failing" && causes.some((it) => isNamed(it.step) && isWithin(15, it, asOf))) return true;
     return groups.some(({ reason, name }) => REPEATED[kind]?.includes(reason) && isNamed(name));
   };

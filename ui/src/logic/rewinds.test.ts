@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import type { RewindPlan, RunStep } from "../api/types";
 import { command } from "./cli";
-import { fieldsOf, flagsOf, startsOf } from "./rewinds";
+import { eventNames, fieldsOf, flagsOf, startsOf } from "./rewinds";
 
 test("requests and commands have only the options that apply", () => {
-  expect(fieldsOf({ call: 2, dropEvents: true, reopen: false })).toEqual({});
+  expect(fieldsOf({ call: 2, dropEvents: true, reopen: false })).toEqual({ dropEvents: true });
   const options = { from: "pay", call: 4, failedCall: true, reopen: true };
   expect(fieldsOf(options)).toEqual({ from: "pay", failedCall: true, reopen: true });
   expect(command("batch create", [], flagsOf(options))).toBe("longhaul batch create --reopen --from=pay --call=failed");
@@ -20,4 +20,9 @@ test("calls are numbered if their name repeats, and a cluster that is being upgr
     "From pay, call 2",
   ]);
   expect(titles([], { steps: ["pay"] } as RewindPlan, undefined)).toEqual(["Everything from pay"]);
+});
+
+test("late events are listed by name, as far as the names are known", () => {
+  expect(eventNames({ kept: 5, names: { approval: 1, payment: 2 } })).toBe(": approval, payment (2), and 2 more");
+  expect(eventNames({ kept: 5 })).toBe("");
 });

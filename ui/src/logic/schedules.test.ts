@@ -37,6 +37,7 @@ const CRON: Schedule = {
     catchUpSeconds: 600,
     upcoming: [],
     upcomingLocal: [],
+    queued: 0,
     skipped: 0,
     missed: 0,
     gaps: [],

@@ -45,17 +45,16 @@ function inLargestUnit(seconds: number): [string, Unit] {
 export function fieldsOf(schedule: Schedule | undefined, style: TimeStyle): ScheduleFields {
   const [every, unit] = inLargestUnit(schedule?.intervalSeconds || UNITS.hours);
   const [catchUp, catchUpUnit] = inLargestUnit(schedule?.cron?.catchUpSeconds ?? DEFAULT_CATCH_UP);
-  const time = (at: string | undefined) => (at === undefined ? "" : absolute(Date.parse(at), style).replace(" ", "T"));
   return {
     kind: schedule && !schedule.cron ? "interval" : "cron",
     id: schedule?.id ?? "",
     orchestration: schedule?.orchestration ?? "",
     input: schedule?.orchestrationInput?.text ?? "",
-    start: time(schedule?.startAt),
-    end: time(schedule?.endAt),
+    start: fieldOf(schedule?.startAt, style),
+    end: fieldOf(schedule?.endAt, style),
     cron: schedule?.cron?.expression ?? "",
     timeZone: schedule?.cron?.timeZone ?? zoneOf(style),
-    overlap: schedule?.cron?.overlap ?? "skip",
+    overlap: schedule?.cron?.overlap ?? "queue",
     catchUp,
     catchUpUnit,
     version: schedule?.version ?? "",
@@ -64,6 +63,11 @@ export function fieldsOf(schedule: Schedule | undefined, style: TimeStyle): Sche
     unit,
     instanceId: schedule?.orchestrationInstanceId ?? "",
   };
+}
+
+/** Returns the value of a date field that shows this time. */
+export function fieldOf(at: string | undefined, style: TimeStyle): string {
+  return at === undefined ? "" : absolute(Date.parse(at), style).replace(" ", "T");
 }
 
 /** Returns the time in a date field for a request, or nothing if the field is empty. */
@@ -99,7 +103,7 @@ export function requestOf(form: ScheduleFields, before: ScheduleFields | undefin
     ...common,
     cron: changed("cron"),
     timeZone: changed("timeZone"),
-    overlap: form.overlap === (before?.overlap ?? "skip") ? undefined : form.overlap,
+    overlap: form.overlap === (before?.overlap ?? "queue") ? undefined : form.overlap,
     catchUpSeconds: catchUp === oldCatchUp ? undefined : catchUp,
     version: changed("version"),
     tags: form.tags === (before?.tags ?? "") ? undefined : readTags(form.tags).tags,
@@ -169,6 +173,9 @@ const PROBLEMS: Record<ScheduleProblemKind, string> = {
   stopped: "Stopped",
   overdue: "Overdue",
   cannotStart: "Cannot start",
+  runsPending: "Runs pending",
+  runsDropped: "Dropped runs",
+  runsLate: "Running late",
   runsSkipped: "Skipping runs",
   runsMissed: "Missed runs",
   duplicateId: "Duplicate ID",
@@ -176,7 +183,12 @@ const PROBLEMS: Record<ScheduleProblemKind, string> = {
 
 /** Returns whether a problem keeps a schedule from running at all. */
 export function isCritical(kind: ScheduleProblemKind): boolean {
-  return kind === "stopped" || kind === "overdue" || kind === "cannotStart";
+  return kind === "stopped" || kind === "overdue" || kind === "cannotStart" || kind === "runsPending";
+}
+
+/** Returns whether an instance ID has the form of a cron schedule's run, which ends in the due time. */
+export function hasDueTime(instanceId: string): boolean {
+  return /.-\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/.test(instanceId);
 }
 
 /** Returns what identifies a schedule in paths and commands: its ID, or its entity if another schedule has the same ID. */

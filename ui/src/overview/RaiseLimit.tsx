@@ -36,7 +36,7 @@ export function RaiseLimit({ hub, tone }: { hub: string; tone?: "primary" }) {
           onClose={() => setLimit(undefined)}
         >
           <p className="soft">
-            It applies to all payloads and states of task hub {hub}. Dropped signals must be sent again.
+            It applies to all payloads and states of task hub {hub}. Held signals continue automatically.
           </p>
           <TextField label="Payload limit" placeholder="4MiB" value={limit} onChange={setLimit} autoFocus />
         </FormDialog>

@@ -100,6 +100,7 @@ function Settings({ hub, schedule }: { hub: string; schedule: Schedule }) {
         <Next schedule={schedule} />
         {cron ? <Upcoming times={cron.upcomingLocal} short /> : <LaterRuns schedule={schedule} />}
       </Fact>
+      {!!cron?.queued && <Fact name="Queued">{cron.queued === 1 ? "1 run" : `${cron.queued} runs`}</Fact>}
       {cron && <Gaps name="Skipped" kind="runsSkipped" total={cron.skipped} cron={cron} />}
       {cron && <Gaps name="Missed" kind="runsMissed" total={cron.missed} cron={cron} />}
       {startAt && (
@@ -129,7 +130,7 @@ function CronSettings({ cron }: { cron: CronSchedule }) {
         <div className="soft wrap">{cron.description}</div>
       </Fact>
       <Fact name="Time zone">{cron.timeZone}</Fact>
-      <Fact name="Overlap">{cron.overlap === "skip" ? "Skip" : "Allow"}</Fact>
+      <Fact name="Overlap">{{ queue: "Queue", skip: "Skip", allow: "Allow" }[cron.overlap]}</Fact>
       <Fact name="Catch-up">{cron.catchUpSeconds > 0 ? duration(cron.catchUpSeconds * 1_000) : "None"}</Fact>
     </>
   );

@@ -7,6 +7,7 @@ import { command } from "../logic/cli";
 import { addressOf } from "../logic/schedules";
 import { ChangeButton } from "../parts/Button";
 import { FormDialog } from "../parts/Dialog";
+import { BackfillDialog } from "./BackfillDialog";
 import { changeSchedule } from "./change";
 import { ScheduleForm } from "./ScheduleForm";
 
@@ -16,14 +17,14 @@ const MEANS: Record<Verb, [title: string, means: string]> = {
     "Pause",
     "The schedule starts nothing until you resume it. Orchestrations that it has already started continue.",
   ],
-  run: ["Run now", "Its orchestration starts now, with the same input. Other scheduled runs are not affected."],
+  run: ["Run now", "Its orchestration starts now, with the same input. The due times do not change."],
   resume: ["Resume", "The schedule starts its orchestration again at the next scheduled time."],
   delete: ["Delete", "The schedule is deleted permanently. Orchestrations that it has already started continue."],
 };
 
 export interface Asked {
   schedule: Schedule;
-  verb: Verb | "edit";
+  verb: Verb | "edit" | "backfill";
 }
 
 export function ScheduleButtons({
@@ -38,27 +39,31 @@ export function ScheduleButtons({
   tiny?: boolean;
 }) {
   // Running and editing need the settings, which the server cannot read if they are stored externally.
+  const backfill = schedule.cron && !tiny ? (["backfill"] as const) : [];
   const verbs = schedule.external
     ? (["pause", "resume", "delete"] as const)
-    : (["run", "edit", schedule.actions.resume.allowed ? "resume" : "pause", "delete"] as const);
+    : (["run", ...backfill, "edit", schedule.actions.resume.allowed ? "resume" : "pause", "delete"] as const);
   return verbs.map((verb) => (
     <ChangeButton
       key={verb}
-      needs={{ right: verb === "run" ? "start" : "manage", hub }}
+      needs={{ right: verb === "run" || verb === "backfill" ? "start" : "manage", hub }}
       tiny={tiny}
       tone={tiny ? "plain" : undefined}
       reason={
-        verb === "run" || verb === "edit" || schedule.actions[verb].allowed ? undefined : schedule.actions[verb].reason
+        verb === "run" || verb === "backfill" || verb === "edit" || schedule.actions[verb].allowed
+          ? undefined
+          : schedule.actions[verb].reason
       }
       onClick={() => ask({ schedule, verb })}
     >
-      {verb === "edit" ? "Edit" : MEANS[verb][0]}
+      {verb === "edit" ? "Edit" : verb === "backfill" ? "Backfill" : MEANS[verb][0]}
       {!tiny && "…"}
     </ChangeButton>
   ));
 }
 
 export function ScheduleDialog({ verb, ...rest }: Asked & { hub: string; onClose: () => void }) {
+  if (verb === "backfill") return <BackfillDialog {...rest} />;
   return verb === "edit" ? <ScheduleForm {...rest} /> : <Confirmation verb={verb} {...rest} />;
 }
 

@@ -180,13 +180,14 @@ function CronOptions({ bind, wrongTags }: { bind: Bind; wrongTags: string | unde
       <ChoiceField<ScheduleFields["overlap"]>
         label="Overlap"
         choices={[
+          ["queue", "Queue a run until the previous one has finished"],
           ["skip", "Skip a run while the previous one is in progress"],
           ["allow", "Allow runs to overlap"],
         ]}
         {...bind("overlap")}
       />
       <div className="pair">
-        <TextField label="Catch-up window" hint="How late a run can start after an outage." {...bind("catchUp")} />
+        <TextField label="Catch-up window" hint="How late a run can still start." {...bind("catchUp")} />
         <ChoiceField label="Unit" choices={UNIT_CHOICES} {...bind("catchUpUnit")} />
       </div>
     </>

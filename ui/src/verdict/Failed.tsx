@@ -43,6 +43,7 @@ export function Failed({ hub, instance, why, steps }: Props) {
   const ofParent = plan?.warnings?.some(({ kind }) => kind === "parent") ? plan.advice : undefined;
   const mismatch = why?.reasons.find((reason) => reason.nonDeterministic)?.error;
   const error = mismatch ?? step?.failure ?? instance.cause ?? why?.reasons[0]?.error;
+  const leftWork = why?.reasons.slice(1).find((reason) => reason.kind === "ended");
   const setToHold = why?.reasons[0]?.adviceParts?.find(
     ({ kind, text }) => kind === "command" && text.endsWith("--on-code-mismatch hold"),
   );
@@ -67,6 +68,7 @@ export function Failed({ hub, instance, why, steps }: Props) {
         <>
           {error !== undefined && <ErrorText error={error} />}
           {why?.otherFailedSteps && <OtherFailures hub={hub} id={id} steps={why.otherFailedSteps} />}
+          {leftWork && <p className="soft">{leftWork.text} To stop this work, terminate the orchestration.</p>}
         </>
       }
       effect={
@@ -157,10 +159,11 @@ function effectOf(
   { activities, subOrchestrations, more, kept, failedAncestor, choices = [], messages = [] }: RewindPlan,
   id: string,
 ): string {
-  if (choices.length === 1 && choices[0]!.from === undefined) return "Its terminated sub-orchestrations continue.";
+  const isOpen = choices.length > 1 || choices[0]?.onlyFailed;
+  if (choices[0] && !isOpen && choices[0].from === undefined) return "Its terminated sub-orchestrations continue.";
   if (choices[0]) {
     const whose = choices[0].instanceId === id ? "The code" : `The code of ${choices[0].instanceId}`;
-    return `${whose} continued after the failure, so ${choices.length > 1 ? "you choose where to start" : "it starts at the failed call"}.`;
+    return `${whose} continued after the failure, so ${isOpen ? "you choose where to start" : "it starts at the failed call"}.`;
   }
   if (failedAncestor !== undefined) return "Its ancestor also failed.";
   const restarted = subOrchestrations.filter(({ startsAgain }) => startsAgain !== undefined).length;

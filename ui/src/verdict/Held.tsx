@@ -1,9 +1,10 @@
-/** Explains work that is held because the deployed code cannot run it, and offers to retry it or to give up. */
+/** Explains work that is held because the deployed code cannot run it or a signal cannot be applied, and offers to retry it or to give up. */
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
 import { change } from "../api/client";
 import type { Reason } from "../api/types";
 import { command } from "../logic/cli";
+import { Advice } from "../parts/Advice";
 import { ChangeButton } from "../parts/Button";
 import { FormDialog } from "../parts/Dialog";
 import { Part } from "../parts/Prose";
@@ -12,7 +13,7 @@ import { RetryNow, retryPath } from "./RetryNow";
 import { ErrorText } from "./Verdict";
 
 /** The worker's error. */
-export function HeldEvidence({ reason: { error = "", since } }: { reason: Reason }) {
+export function HeldEvidence({ reason: { error = "", since, mismatch } }: { reason: Reason }) {
   return (
     <>
       <div className="whole">
@@ -20,14 +21,17 @@ export function HeldEvidence({ reason: { error = "", since } }: { reason: Reason
       </div>
       {since !== undefined && (
         <p className="soft small">
-          Held for <Lasted from={since} />. Events and signals that arrive meanwhile are kept.
+          Held for <Lasted from={since} />.{" "}
+          {mismatch ? "Events and signals that arrive meanwhile are kept." : "The signals that are waiting are kept."}
         </p>
       )}
     </>
   );
 }
 
-export function HeldAdvice({ reason: { mismatch, name } }: { reason: Reason }) {
+export function HeldAdvice({ hub, reason }: { hub: string; reason: Reason }) {
+  const { mismatch, name, advice, adviceParts } = reason;
+  if (mismatch === undefined && advice !== undefined) return <Advice text={advice} parts={adviceParts} hub={hub} />;
   if (mismatch === "not-registered" && name !== undefined) {
     return (
       <>
@@ -79,9 +83,9 @@ function GiveUpDialog({ hub, id, onClose }: { hub: string; id: string; onClose: 
     >
       <p className="soft">
         Longhaul sends the held work of <Part kind="name" text={id} /> to a worker once more, and applies the response.
-        If the code still does not match,{" "}
+        If the problem persists,{" "}
         {isEntity
-          ? "the waiting operations fail. Their callers receive the error, and signals are lost."
+          ? "the held operations fail. Their callers receive the error, and signals are lost."
           : "the work fails. This usually fails the instance, and its parent receives the error."}{" "}
         A later rollback does not undo this.
       </p>

@@ -42,7 +42,7 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
       evidence={cause.kind === "held" && cause.error !== undefined ? <HeldEvidence reason={cause} /> : summary}
       effect={
         cause.kind === "held" ? (
-          <HeldAdvice reason={cause} />
+          <HeldAdvice hub={hub} reason={cause} />
         ) : last?.advice ? (
           <span className="why-advice">
             For <Part kind="name" text={last.instanceId} />:{" "}

@@ -162,6 +162,7 @@ function seedSchedules(now: number): Schedule[] {
         description: "At 06:00, Monday through Friday",
         timeZone: "Europe/Berlin",
         overlap: "skip",
+        queued: 0,
         catchUpSeconds: 86_400,
         upcoming: [1, 2, 3, 4, 5].map((days) => iso(now + days * 864e5)),
         upcomingLocal: [1, 2, 3, 4, 5].map((days) => `${iso(now + days * 864e5 + 36e5).slice(0, 19)}+01:00`),

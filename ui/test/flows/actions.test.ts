@@ -45,6 +45,32 @@ test("the dialog of a rewind says which child starts again, and which ancestor s
   await dialog.getByText("Starts again from its beginning: it was purged.").waitFor();
   await dialog.getByText("repeats its successful steps").waitFor();
   await dialog.getByRole("link", { name: "import-1" }).waitFor();
+  const submit = dialog.getByRole("button", { name: "Rewind", exact: true });
+  expect(await submit.isDisabled()).toBe(true);
+  await dialog.getByLabel("Start these sub-orchestrations over").check();
+  expect(await submit.isDisabled()).toBe(false);
+  await close();
+});
+
+test("the dialog of a rewind does not assume that nothing was undone", async () => {
+  const { page, close } = await visit(world.browser, world.server.url, "/connect");
+  const text = "If release did not undo any earlier step, continue";
+  const choices = [{ instanceId: "charge-48199", onlyFailed: true, text, textParts: [{ kind: "text", text }] }];
+  await page.route("**/rewind-plan*", async (route) => {
+    const plan = await (await route.fetch()).json();
+    const rejection = route.request().url().includes("onlyFailed") ? undefined : "release may have undone steps";
+    await route.fulfill({ json: { ...plan, choices, rejection } });
+  });
+  await page.goto(`${at("charge-48199")}?action=rewind`);
+  const dialog = page.getByRole("dialog");
+  const choice = dialog.getByRole("radio", { name: text });
+  expect(await choice.isChecked()).toBe(false);
+  const submit = dialog.getByRole("button", { name: "Rewind", exact: true });
+  expect(await submit.isDisabled()).toBe(true);
+  await choice.check();
+  const request = page.waitForRequest((it) => it.method() === "POST" && it.url().endsWith("/rewind"));
+  await submit.click();
+  expect((await request).postDataJSON()).toEqual({ onlyFailed: true });
   await close();
 });
 

@@ -37,10 +37,10 @@ test("a warning about a term is shown with the list", async () => {
   await page.route(/\/(orchestrations|counts|breakdown)\?.*q=/, async (route) => {
     const json = await (await route.fetch()).json();
     const warning = "the comma is part of the value";
-    json.terms = [{ field: "error", text: "-error:500,503", label: "not error 500,503", warning }] satisfies Term[];
+    json.terms = [{ field: "error", text: "error:500,503", label: "error 500,503", warning }] satisfies Term[];
     await route.fulfill({ json });
   });
-  await page.getByLabel("Filter", { exact: true }).fill("-error:500,503");
+  await page.getByLabel("Filter", { exact: true }).fill("error:500,503");
   await page.keyboard.press("Enter");
   await page.getByRole("status").getByText("the comma is part of the value").waitFor();
   await page.unrouteAll({ behavior: "ignoreErrors" });

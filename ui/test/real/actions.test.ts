@@ -89,6 +89,21 @@ test("an error of the server is shown with its message", async () => {
   await close();
 });
 
+test("a finished instance is replaced only on request", async () => {
+  await world.ask("orchestrations", { name: "planned_flow", instanceId: "twice", input: {} });
+  await world.reaches("twice", "Completed");
+  const { page, close } = await visit(world.browser, world.server.url, `${LIST}?start=new`);
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Name").fill("stuck_flow");
+  await dialog.getByLabel("Instance ID").fill("twice");
+  await dialog.getByRole("button", { name: "Start" }).click();
+  await dialog.getByRole("alert").getByText("already exists with the id 'twice' and is completed").waitFor();
+  await dialog.getByLabel("If the ID is taken").selectOption("Replace it if it has finished");
+  await dialog.getByRole("button", { name: "Start" }).click();
+  await page.getByRole("heading", { name: "stuck_flow", level: 1 }).waitFor();
+  await close();
+});
+
 test("new events appear while the page is open", async () => {
   const { page } = here;
   await world.reaches("invoices-1", "Running");
@@ -284,6 +299,9 @@ test("create a cron schedule with a preview, and remove a setting", async () => 
   const stored = await world.ask<Schedule>("schedules/yearly");
   expect(stored).toMatchObject({ tags: { team: "sales" }, cron: { overlap: "allow", timeZone: "Asia/Tokyo" } });
   expect(stored.orchestrationInput).toBeUndefined();
+  await page.getByRole("button", { name: "Backfill…" }).click();
+  await submit(dialog, { From: "2019-06-01T00:00", To: "2020-06-01T00:00" }, "Backfill");
+  await page.getByTitle("yearly-2019-12-31T22:30:00Z").waitFor();
   calm();
 });
 

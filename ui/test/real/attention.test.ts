@@ -98,7 +98,7 @@ test("instances in their first backoff show their error, and are retried togethe
   const ids = ["renewal-1", "renewal-2"];
   for (const instanceId of ids)
     await world.ask("orchestrations", { name: "patient_flow", instanceId, input: instanceId });
-  const q = encodeURIComponent("last-error:closed -id:x,y");
+  const q = encodeURIComponent("last-error:closed -id:x");
   const { page, complaints, close } = await visit(
     world.browser,
     world.server.url,

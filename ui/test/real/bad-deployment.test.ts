@@ -66,7 +66,7 @@ test("a bad deployment is explained, and the rollback repairs it", ONCE, async (
   await check("Code mismatch");
 
   await follow(page, "/");
-  await page.getByRole("link", { name: "order is held because of a code mismatch" }).click({ timeout: 60_000 });
+  await page.getByRole("link", { name: "order is held" }).click({ timeout: 60_000 });
   const explanation =
     /order is held, because the code does not match its history.*NonDeterminismError.*'reserve'.*Roll back/s;
   await expect.poll(() => verdict.innerText()).toMatch(explanation);

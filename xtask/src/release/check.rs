@@ -64,6 +64,9 @@ fn check_records(root: &Path, version: &str) -> Result<()> {
         format!("tests/releases/{version}/cluster-stopped.tar.gz"),
         format!("tests/releases/{version}/surface.txt"),
         format!("tests/releases/buckets/{version}.tar.gz"),
+        format!("tests/releases/{version}/node-killed.tar.xz"),
+        format!("tests/releases/{version}/cluster-killed.tar.xz"),
+        format!("tests/releases/{version}/bucket-log.tar.xz"),
         format!("tests/kubernetes/released/longhaul-{version}.tgz"),
     ] {
         ensure!(

@@ -29,6 +29,7 @@ const SOAK_SEEDS_OF_NODE: usize = 10_000;
 const SOAK_SEEDS_OF_CLUSTER: usize = 2_000;
 const SOAK_SEEDS_OF_LONG_FAULTS: usize = 10_000;
 const SOAK_SEEDS_OF_TENANTS: usize = 2_000;
+const SOAK_SEEDS_OF_SCHEDULES: usize = 2_000;
 
 /// Seeds of the soak that one process runs. Each seed leaves about 4 MB behind, because not all of its nodes are freed.
 const SOAK_SEEDS_OF_PROCESS: usize = 1_000;
@@ -223,6 +224,10 @@ pub(super) fn soak_long_faults(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn soak_tenants(run: &Run, log: &mut Log) -> Result<Counts> {
     soak_seeds(run, log, "tenants", SOAK_SEEDS_OF_TENANTS)
+}
+
+pub(super) fn soak_schedules(run: &Run, log: &mut Log) -> Result<Counts> {
+    soak_seeds(run, log, "schedules", SOAK_SEEDS_OF_SCHEDULES)
 }
 
 /// Searches with an optimised build of the simulation, in which a seed takes less than a third of the time.

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use longhaul_client::Code;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -115,6 +116,10 @@ pub(super) async fn raise(
         }
         match client.counted(attempt, outcome) {
             Attempt::Answered(()) => return true,
+            // An attempt without a response has ended the counter.
+            Attempt::Refused(Code::FailedPrecondition, _) if number.is_none() && attempt > 1 => {
+                return false;
+            }
             Attempt::Refused(code, why) if !shared.tolerates.contains(&code) => {
                 shared.note(&format!("event to {id}"), &Insisted::Refused(code, why));
                 return false;

@@ -27,6 +27,7 @@ pub(super) async fn send(stub: Stub, request: Request, reuse: Reuse) -> Answer {
     sent.unwrap_or_else(|error| match error.code() {
         Code::NotFound => Answer::NotFound,
         Code::AlreadyExists => Answer::Exists,
+        Code::FailedPrecondition if error.message().contains("was not raised") => Answer::Ended,
         Code::Unknown | Code::Internal => Answer::Unknown,
         _ if PERHAPS_DONE.iter().any(|it| error.message().contains(it)) => Answer::Unknown,
         _ => Answer::NotDone,
@@ -49,6 +50,7 @@ async fn try_send(mut stub: Stub, request: Request, reuse: Reuse) -> Result<Answ
                 scheduled_start_timestamp: not_before.map(to_wire),
                 orchestration_id_reuse_policy: reuse.map(|it| OrchestrationIdReusePolicy {
                     replaceable_status: it.iter().map(|it| it.to_wire()).collect(),
+                    action: 0,
                 }),
                 execution_id: Some(execution),
                 ..Default::default()

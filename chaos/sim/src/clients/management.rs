@@ -83,7 +83,7 @@ pub(crate) async fn age(world: &World, router: &Router) {
         _ => age,
     })));
     let surely = world.clock().now() - age;
-    let purged = router.partitions().purge_aged(HUB, &policy).await;
+    let purged = router.partitions().purge_aged(HUB, &policy, router).await;
     let perhaps = world.clock().now() - age;
     match purged {
         Ok(deleted) => world.note(TraceEvent::Aged {

@@ -116,6 +116,7 @@ impl Pages<'_> {
             id: state.instance_id.clone(),
             at: timestamp(state.created_timestamp.as_ref()),
             ended: state.completed_timestamp.map(|at| timestamp(Some(&at))),
+            parent: state.parent_instance_id.clone(),
             view: Some(seen(state)),
             state: None,
         });
@@ -137,6 +138,7 @@ impl Pages<'_> {
             id: entity.instance_id,
             at: Timestamp::EPOCH,
             ended: None,
+            parent: None,
             view: None,
             state: entity.serialized_state,
         });

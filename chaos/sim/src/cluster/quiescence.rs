@@ -33,7 +33,7 @@ impl Simulation {
     /// Waits until everything is at rest. Returns the digests of the partitions' states.
     pub(super) fn come_to_rest(&mut self) -> Vec<u128> {
         self.settle(TIMEOUT);
-        self.read_everything();
+        self.read_everything(true);
         // Worker streams that end meanwhile are replaced by others, which look for work.
         self.until(LAST_TIMEOUT, Self::is_at_rest);
         self.world.note(self.rest());
@@ -47,7 +47,7 @@ impl Simulation {
             self.end(number, Ending::PowerLost);
         }
         self.settle(LAST_TIMEOUT);
-        self.read_everything();
+        self.read_everything(false);
         let after = self.compare_replicas();
         if self.world.violation().is_none() {
             self.world.note(TraceEvent::Survived {
@@ -206,8 +206,8 @@ impl Simulation {
         digests
     }
 
-    /// Reads all instances and entities through a random node.
-    fn read_everything(&mut self) {
+    /// Reads all instances and entities through a random node. Finishing the export can change the partitions.
+    fn read_everything(&mut self, finishes_export: bool) {
         if self.world.violation().is_some() {
             return;
         }
@@ -231,6 +231,9 @@ impl Simulation {
                 }
             }
             clients::list(&world, &frontend).await;
+            if finishes_export {
+                clients::check_export(&world, &frontend).await;
+            }
         });
         let ends = self.now + LAST_TIMEOUT;
         while !reading.is_finished() && self.now < ends && self.world.violation().is_none() {

@@ -92,7 +92,11 @@ impl AcknowledgedStarts {
             Answer::NotFound if !starts.purged => {
                 return Err(format!("a start of {instance} found no instance"));
             }
-            Answer::NotFound | Answer::NotDone | Answer::Exists | Answer::Unknown => {}
+            Answer::NotFound
+            | Answer::Ended
+            | Answer::NotDone
+            | Answer::Exists
+            | Answer::Unknown => {}
         }
         Ok(())
     }

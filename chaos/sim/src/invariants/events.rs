@@ -133,7 +133,9 @@ impl Invariant for Events {
                 match answer {
                     Answer::Done => drop(self.sent.insert(key, Sent::Surely)),
                     // Calls for a last event are repeated, so one refusal says nothing about the others.
-                    Answer::NotFound | Answer::NotDone if !payload.ends_with(LAST) => {
+                    Answer::NotFound | Answer::Ended | Answer::NotDone
+                        if !payload.ends_with(LAST) =>
+                    {
                         self.sent.insert(key, Sent::Refused);
                     }
                     _ => {}

@@ -18,6 +18,7 @@ mod queries;
 mod recovery;
 mod replicas;
 mod retention;
+mod scheduled_runs;
 mod sections;
 mod situation;
 mod tenants;
@@ -73,6 +74,7 @@ pub fn all(plan: &Plan) -> Vec<Box<dyn Invariant>> {
         Box::new(batches::Batches::new(plan)),
         Box::new(operations::Operations::new(plan)),
         Box::new(calls::Calls::default()),
+        Box::new(scheduled_runs::ScheduledRuns::new(plan)),
         Box::new(sections::Sections::default()),
         Box::new(queries::Queries::default()),
         Box::new(retention::Retention::default()),

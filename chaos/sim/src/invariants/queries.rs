@@ -124,7 +124,7 @@ impl Queries {
             Answer::Done => Some(!is_purge),
             Answer::NotFound => Some(false),
             Answer::Exists => Some(true),
-            Answer::NotDone => known.exists,
+            Answer::Ended | Answer::NotDone => known.exists,
         };
         known.calls -= 1;
         known.exists = exists;

@@ -1,7 +1,8 @@
-//! Retention deletes the instances that ended long enough ago, and nothing else.
+//! Retention deletes the instances that ended long enough ago, and nothing else. It may spare the child of a parent that a rewind can continue.
 
 use std::collections::BTreeMap;
 
+use longhaul_engine::Status;
 use longhaul_types::Timestamp;
 
 use super::Invariant;
@@ -9,8 +10,8 @@ use crate::trace_event::{Found, TraceEvent};
 
 #[derive(Default)]
 pub(super) struct Retention {
-    /// Instances that the queries of this process found, with the time at which they ended.
-    found: BTreeMap<String, Option<Timestamp>>,
+    /// Instances that the queries of this process found.
+    found: BTreeMap<String, Found>,
     aged: Option<Aged>,
 }
 
@@ -19,16 +20,20 @@ struct Aged {
     perhaps: Timestamp,
     deleted: u64,
     /// The instances that had been found before.
-    before: BTreeMap<String, Option<Timestamp>>,
+    before: BTreeMap<String, Found>,
 }
 
 impl Retention {
     fn judge_aged(&self, aged: &Aged) -> Result<(), String> {
-        for (id, ended) in &aged.before {
+        for (id, Found { ended, parent, .. }) in &aged.before {
+            let parent = parent
+                .as_ref()
+                .and_then(|it| self.found.get(it)?.view.as_ref());
+            let may_be_needed = parent.is_some_and(|it| it.status != Status::Completed);
             let stays = self.found.contains_key(id);
             let old = ended.is_some_and(|ended| ended < aged.surely);
             let young = ended.is_none_or(|ended| ended >= aged.perhaps);
-            if stays && old || !stays && young {
+            if stays && old && !may_be_needed || !stays && young {
                 return Err(format!(
                     "{id} ended at {ended:?}, and all before {} were to go; it is still there: {stays}",
                     aged.surely
@@ -57,8 +62,8 @@ impl Invariant for Retention {
             TraceEvent::Rest { .. } => self.found.clear(),
             TraceEvent::PagesRead { found, .. } => {
                 let instances = found.iter().filter(|it| it.view.is_some());
-                let ended = instances.map(|Found { id, ended, .. }| (id.clone(), *ended));
-                self.found.extend(ended);
+                self.found
+                    .extend(instances.map(|it| (it.id.clone(), it.clone())));
             }
             TraceEvent::Aged {
                 surely,

@@ -38,7 +38,7 @@ const REMEMBERED_WITH_BACKUP: [u64; 4] = [
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 44] = [
+const MUST_HAPPEN: [&str; 45] = [
     "stopped",
     "killed",
     "power lost",
@@ -82,6 +82,7 @@ const MUST_HAPPEN: [&str; 44] = [
     "restarted",
     "rewound",
     "query answered",
+    "page exported",
     "survived",
 ];
 

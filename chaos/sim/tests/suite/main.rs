@@ -1,4 +1,4 @@
-//! Runs the simulations of a node, of a cluster, of faults that last for minutes, and of tenants.
+//! Runs the simulations of a node, of a cluster, of faults that last for minutes, of tenants, and of cron schedules.
 //!
 //! `cargo xtask test` selects these tests by their names:
 //!
@@ -14,4 +14,5 @@ mod costs;
 mod long;
 mod node;
 mod sabotage;
+mod schedules;
 mod tenants;

@@ -19,7 +19,7 @@ const REMEMBERED: [u64; 2] = [
 ];
 
 /// Kinds of events. A run of all seeds in which one of them never happens proves too little.
-const MUST_HAPPEN: [&str; 33] = [
+const MUST_HAPPEN: [&str; 34] = [
     "stopped",
     "killed",
     "power lost",
@@ -51,6 +51,7 @@ const MUST_HAPPEN: [&str; 33] = [
     "restarted",
     "rewound",
     "query answered",
+    "page exported",
     "instance aged",
     "survived",
 ];

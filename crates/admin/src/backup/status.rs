@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use longhaul_engine::seal::Seal;
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use wire::backup_report::Uploaded;
 use wire::{SealState, Severity};
@@ -91,25 +91,25 @@ pub(crate) fn findings(reports: &[&wire::NodeReport], expects_backup: bool) -> V
     let (severity, kind, what, advice) = match status(reports, 0).seal() {
         SealState::Superseded => (
             Severity::Critical,
-            "superseded",
+            FindingKind::Superseded,
             "another cluster has taken over, so this one rejects all changes permanently",
             "point clients and workers to the new site; empty the data directories here before this site becomes its standby",
         ),
         SealState::Sealed => (
             Severity::Warning,
-            "sealed",
+            FindingKind::Sealed,
             "the cluster is sealed: it dispatches no work, and rejects all changes",
             "run `longhaul standby promote` at the new site, or `longhaul cluster unseal` here",
         ),
         SealState::Draining => (
             Severity::Warning,
-            "sealed",
+            FindingKind::Sealed,
             "the cluster is being sealed: it dispatches no work",
             "if that command has ended, run `longhaul cluster seal` again, or `longhaul cluster unseal`",
         ),
         SealState::Open if expects_backup && reports.iter().all(|it| has_no_backup(it)) => (
             Severity::Note,
-            "no-backup",
+            FindingKind::NoBackup,
             "the cluster has no backup",
             "set backup.url, or run `longhaul backup create DIR` regularly; see \
              https://github.com/longhaul/longhaul/blob/main/docs/operate/backups.md",
@@ -140,7 +140,7 @@ pub(crate) fn other_urls(reports: &[(&str, &wire::NodeReport)]) -> Vec<wire::Fin
         };
         let advice = "give all nodes the same [backup] section, and restart them one by one; until then, the latest \
                       restorable time does not advance";
-        finding(severity, "backup-url-differs", what, advice)
+        finding(severity, FindingKind::BackupUrlDiffers, what, advice)
     });
     findings.collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
@@ -43,7 +43,7 @@ impl Observed<'_> {
         let relays = Phrase::join(relays.into_iter().map(|node| self.name(node)), ", ");
         Some(finding(
             Severity::Warning,
-            "link-cut",
+            FindingKind::LinkCut,
             phrase!(
                 "{cuts}; calls, work and replication go through {relays}",
                 cuts = Phrase::join(cuts, ", "),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use wire::{NodeState, Severity};
 
@@ -21,7 +21,7 @@ impl Observed<'_> {
             let repeating = repeating.map(|(partitions, _)| {
                 finding(
                     Severity::Warning,
-                    "snapshots-repeat",
+                    FindingKind::SnapshotsRepeat,
                     phrase!(
                         "{name} needs another snapshot of {partitions}, because the log was purged while it received \
                          the previous one",
@@ -34,7 +34,7 @@ impl Observed<'_> {
             let catching_up = catching_up.map(|(partitions, _)| {
                 finding(
                     Severity::Warning,
-                    "replica-behind",
+                    FindingKind::ReplicaBehind,
                     phrase!(
                         "{name} is behind with {partitions}, and does not count towards their majority",
                         name,
@@ -88,7 +88,8 @@ impl Observed<'_> {
                     zone,
                     groups
                 );
-                (!groups.is_empty()).then(|| finding(severity, "zone-holds-majority", what, advice))
+                (!groups.is_empty())
+                    .then(|| finding(severity, FindingKind::ZoneHoldsMajority, what, advice))
             });
         findings.collect()
     }
@@ -104,7 +105,7 @@ impl Observed<'_> {
         );
         Some(finding(
             Severity::Note,
-            "partition-splitting",
+            FindingKind::PartitionSplitting,
             what,
             "the partition remains available; the split finishes automatically as long as a majority of its replicas is up",
         ))
@@ -140,6 +141,6 @@ impl Observed<'_> {
             noun,
             effect
         );
-        Some(finding(severity, "few-partitions", what, advice))
+        Some(finding(severity, FindingKind::FewPartitions, what, advice))
     }
 }

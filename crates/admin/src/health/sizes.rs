@@ -2,7 +2,7 @@
 
 use longhaul_cluster::controller::{Size, UsualDensity};
 use longhaul_http_types::phrase;
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use wire::Severity;
 
@@ -28,7 +28,7 @@ pub(crate) fn oversized(cluster: &wire::Cluster, split_bytes: u64) -> Vec<wire::
             let advice = "look for an entity with many waiting operations (`longhaul entity list --transient`) or an \
                           instance with many events, and spread that work over several IDs; or raise \
                           cluster.split_size";
-            finding(Severity::Note, "partition-oversized", what, advice)
+            finding(Severity::Note, FindingKind::PartitionOversized, what, advice)
         })
         .collect()
 }

@@ -1,14 +1,14 @@
 //! Reminds the operator of the last step of an upgrade: to remove `node.compatible_with`.
 
 use longhaul_http_types::{Phrase, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::Release;
 use wire::Severity;
 
 use super::Observed;
 
-const KIND: &str = "upgrade-unfinished";
+const KIND: FindingKind = FindingKind::UpgradeUnfinished;
 
 /// Returns the finding that a node with this value of `node.compatible_with` reports about itself.
 pub(crate) fn unfinished_upgrade(compatible_with: Release) -> Option<wire::Finding> {
@@ -29,6 +29,6 @@ impl Observed<'_> {
         let release = |node: &wire::Node| Some(&self.reports.get(&node.id)?.message.version);
         let mut releases = self.members().map(release);
         let first = releases.next().flatten();
-        finding.kind == KIND && !releases.all(|it| it == first)
+        finding.kind == KIND.name() && !releases.all(|it| it == first)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_dispatch::{FailureSample as Tallied, WorkKind};
 use longhaul_proto::admin::v1::FailingWork;
-use longhaul_types::{HubId, InstanceId, Timestamp};
+use longhaul_types::{HubId, Timestamp};
 
 const SLOT: Duration = Duration::from_secs(300);
 /// How long failures are kept: as long as the longest window that can be requested.
@@ -28,8 +28,6 @@ struct Failures {
     /// The last one is the newest.
     counts: VecDeque<Counts>,
     last: Tallied,
-    /// The entity that has last dropped a signal.
-    dropped_by: Option<InstanceId>,
 }
 
 /// The failures of one slot.
@@ -74,13 +72,9 @@ impl FailureCounts {
             let failures = self.0.entry(name).or_insert_with(|| Failures {
                 counts: VecDeque::new(),
                 last: tallied.clone(),
-                dropped_by: None,
             });
             failures.in_slot(now).failed += tallied.count;
             failures.in_slot(now).dropped += tallied.dropped;
-            if tallied.dropped_by.is_some() {
-                failures.dropped_by.clone_from(&tallied.dropped_by);
-            }
             if failures.last.at <= tallied.at {
                 failures.last = tallied;
             }
@@ -107,7 +101,6 @@ impl FailureCounts {
             .filter_map(|((hub, kind, name), failures)| {
                 let counts = failures.counts.iter().filter(|counts| counts.slot >= from);
                 let dropped = counts.clone().map(|counts| counts.dropped).sum();
-                let dropped_by = failures.dropped_by.as_ref().filter(|_| dropped > 0);
                 let (count, runs) = counts.fold((0, 0), |(failed, runs), counts| {
                     (failed + counts.failed, runs + counts.runs)
                 });
@@ -120,7 +113,6 @@ impl FailureCounts {
                     count,
                     runs,
                     dropped,
-                    dropped_by: dropped_by.map(ToString::to_string).unwrap_or_default(),
                     last_ms: u64::try_from(last_ms).unwrap_or(u64::MAX),
                     last_instance: last.instance.as_str().to_owned(),
                     last_details: last.details.clone().unwrap_or_default(),
@@ -158,9 +150,6 @@ pub(crate) fn merge(nodes: impl IntoIterator<Item = Vec<FailingWork>>) -> Vec<Fa
                 known.count += more.count;
                 known.runs += more.runs;
                 known.dropped += more.dropped;
-                if known.dropped_by.is_empty() {
-                    known.dropped_by = more.dropped_by;
-                }
             }
             None => all.push(more),
         }
@@ -178,6 +167,8 @@ fn most_important(mut all: Vec<FailingWork>) -> Vec<FailingWork> {
 
 #[cfg(test)]
 mod tests {
+    use longhaul_types::InstanceId;
+
     use super::*;
 
     fn at(seconds: i64) -> Timestamp {
@@ -191,7 +182,6 @@ mod tests {
             instance: InstanceId::trusted(format!("at-{seconds}")),
             details: None,
             dropped: 0,
-            dropped_by: None,
         };
         Some(((HubId(1), WorkKind::Activity, name.into()), tallied))
     }
@@ -204,7 +194,6 @@ mod tests {
             count: 1,
             at: at(1_000),
             dropped: 1,
-            dropped_by: Some(InstanceId::trusted("@chat@ann")),
             ..thrown.clone()
         };
         let (mut one, mut other) = (FailureCounts::default(), FailureCounts::default());
@@ -215,10 +204,7 @@ mod tests {
         other.record(at(1_001), [(name, thrown)], []);
         let all = merge([one, other].map(|it| it.within(SLOT, at(1_002), None)));
         let chat = &all[TOLD_MAX - 1];
-        assert_eq!(
-            (chat.count, chat.dropped, &*chat.dropped_by),
-            (9, 1, "@chat@ann")
-        );
+        assert_eq!((chat.count, chat.dropped), (9, 1));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use longhaul_cluster::catalog::Hub;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::{Limit, Need, Queue};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
 use wire::Severity;
@@ -34,7 +34,12 @@ fn legacy_tenant(hub: &Hub, queue: &Queue) -> Option<wire::Finding> {
     );
     let advice =
         "move the settings to the prefix of the entity key, such as acme for @agent@acme:7";
-    Some(finding(Severity::Note, "legacy-tenant-name", what, advice))
+    Some(finding(
+        Severity::Note,
+        FindingKind::LegacyTenantName,
+        what,
+        advice,
+    ))
 }
 
 /// Reports a rate limit on entities, but only while it is likely to slow them down.
@@ -66,5 +71,5 @@ fn entity_rate(hub: &Hub, queue: &Queue, work: &wire::Work) -> Option<wire::Find
         hub = Phrase::name(&hub.name)
     );
     let advice = "if you chose the rate for batches, raise it; otherwise no action is needed";
-    has_entities.then(|| finding(Severity::Note, "entity-rate-limit", what, advice))
+    has_entities.then(|| finding(Severity::Note, FindingKind::EntityRateLimit, what, advice))
 }

@@ -7,7 +7,7 @@ use longhaul_dispatch::Orphans;
 use longhaul_dispatch::deadlocks::Deadlock;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::Definition;
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::InstanceId;
 use longhaul_work_reports::streams;
@@ -97,7 +97,7 @@ fn deadlocked(hub: &Hub, queue: &wire::QueueWork) -> Option<wire::Finding> {
     );
     Some(finding(
         Severity::Warning,
-        "places-deadlocked",
+        FindingKind::PlacesDeadlocked,
         what,
         advice,
     ))
@@ -144,7 +144,12 @@ fn orphaned(
     } else {
         Severity::Note
     };
-    Some(finding(severity, "activities-orphaned", what, advice))
+    Some(finding(
+        severity,
+        FindingKind::ActivitiesOrphaned,
+        what,
+        advice,
+    ))
 }
 
 fn limits_concurrency(definition: &Definition) -> bool {

@@ -159,7 +159,7 @@ fn held_work_has_one_finding_with_or_without_workers() {
     let entities = ["a", "b", "c", "d"].map(|it| held(2, it, 1, &format!("@{it}@1")));
     let text = check(entities.into(), vec![], &["work-held"]);
     for part in [
-        "run a, b, c and others;",
+        "entities named a, b, c and others;",
         "`longhaul entity why @a@1 --hub orders`",
     ] {
         assert!(text.contains(part), "{text}");
@@ -196,28 +196,6 @@ fn activities_that_fail_more_often_than_not_are_reported() {
     let expected =
         "activity Pay of task hub orders has failed 48 of 50 times in the last few minutes";
     assert_eq!(texts, [expected]);
-}
-
-#[test]
-fn the_advice_for_dropped_signals_leads_to_the_entity_and_to_the_log() {
-    let work = wire::FailingWork {
-        hub_id: 1,
-        name: "chat".to_owned(),
-        dropped: 2,
-        dropped_by: "@chat@ann".to_owned(),
-        ..wire::FailingWork::default()
-    };
-    let found = failing(&[work], &BTreeMap::from([(1, "orders".to_owned())]));
-    let [finding] = &found[..] else {
-        panic!("not one finding: {found:?}");
-    };
-    assert_eq!(finding.kind, "signals-dropped");
-    for part in [
-        "`longhaul entity why @chat@ann --hub orders`",
-        "the log of the partition's leader names each entity",
-    ] {
-        assert!(finding.advice.contains(part), "{}", finding.advice);
-    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use longhaul_http_types::{Phrase, phrase};
+use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_work_reports::streams;
 
@@ -44,7 +45,7 @@ fn missed(work: &wire::MissedWork, workers: &[wire::WorkerStream], hub: &str) ->
         let advice = "restart that worker; if the work still waits, restart the first of these nodes; please report this as a bug, with the logs of both";
         return warning(
             hub,
-            "work-missed",
+            FindingKind::WorkMissed,
             what + "; offering it again has not helped",
             advice,
         );
@@ -53,7 +54,12 @@ fn missed(work: &wire::MissedWork, workers: &[wire::WorkerStream], hub: &str) ->
         "no action is needed, but please report this as a bug, with the logs of these nodes";
     wire::Finding {
         severity: wire::Severity::Note.into(),
-        ..warning(hub, "work-missed", what + "; it was offered again", advice)
+        ..warning(
+            hub,
+            FindingKind::WorkMissed,
+            what + "; it was offered again",
+            advice,
+        )
     }
 }
 
@@ -83,5 +89,5 @@ fn unread(work: &wire::Work, hub_id: u32, hub: &str) -> Option<wire::Finding> {
         what += phrase!("; {count} workers do not read theirs", count = unread.len());
     }
     let advice = "if the worker process is stuck, kill it to redeliver its work items immediately; if it is busy, add workers";
-    Some(warning(hub, "worker-not-reading", what, advice))
+    Some(warning(hub, FindingKind::WorkerNotReading, what, advice))
 }

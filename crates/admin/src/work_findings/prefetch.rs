@@ -4,6 +4,7 @@
 //! looks exactly like one with many threads and long activities.
 
 use longhaul_http_types::{Phrase, phrase};
+use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::WorkKind;
 use longhaul_work_reports::streams;
@@ -36,7 +37,7 @@ pub(super) fn finding(work: &wire::Work, hub_id: u32, hub: &str) -> Option<wire:
     );
     Some(wire::Finding {
         severity: wire::Severity::Note.into(),
-        ..warning(hub, "worker-prefetching", what, advice)
+        ..warning(hub, FindingKind::WorkerPrefetching, what, advice)
     })
 }
 

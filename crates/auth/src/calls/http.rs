@@ -280,6 +280,11 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/schedules/{id}/run",
         start("run"),
     ),
+    (
+        "POST",
+        "/api/v1/hubs/{hub}/schedules/{id}/backfill",
+        start("backfill"),
+    ),
     ("GET", "/api/v1/hubs/{hub}/schedules/{id}", READ),
     (
         "POST",

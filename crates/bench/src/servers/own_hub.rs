@@ -36,6 +36,7 @@ impl OwnHub {
     pub(super) async fn set_retention(&self, period: Duration) -> Result<(), Failure> {
         let path = format!("{HUBS}/{}/settings", encoded(&self.name));
         let change = HubChange {
+            confirm: None,
             payload_limit: None,
             on_code_mismatch: None,
             retention: Some(format!("{}s", period.as_secs())),

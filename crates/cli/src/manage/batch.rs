@@ -224,6 +224,8 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     if args.rewind != RewindArgs::default() && args.op != Op::Rewind {
         let flag = if rewind.from.is_some() {
             "--from"
+        } else if rewind.only_failed.is_some() {
+            "--only-failed"
         } else {
             "--reopen"
         };
@@ -261,6 +263,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         call: rewind.call,
         failed_call: rewind.failed_call,
         drop_events: rewind.drop_events,
+        only_failed: rewind.only_failed,
         reopen: rewind.reopen,
         no_hold: args.no_hold.then_some(true),
         force: args.force.then_some(true),
@@ -269,11 +272,8 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         dry_run: Some(true),
         confirm: None,
     };
-    let is_asked = !args.yes || (session.answers.is_some() && !args.all && request.q.is_some());
     let checked: Option<BatchPlan> = match args.yes {
-        true if is_asked || request.instance_ids.is_some() => {
-            Some(api.post(&path, &request).await?)
-        }
+        true if request.instance_ids.is_some() => Some(api.post(&path, &request).await?),
         // The plan only supplies warnings, so the job starts without it.
         true if args.op == Op::Rewind => api.post(&path, &request).await.ok(),
         _ => None,
@@ -284,16 +284,6 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         }
         if let Some(warnings) = plan.rewinds.as_ref().and_then(rewind::batch_warnings) {
             session.tell(warnings);
-        }
-        // `--yes` confirms the filter as the user has meant it, which the server may doubt.
-        if let Some(warnings) = selection::warnings(&plan.terms).filter(|_| is_asked) {
-            match plan.terms.iter().any(|term| term.warning.is_some()) {
-                true => {
-                    let question = warnings.replace("?\n", "? ").replace('\n', ". ");
-                    session.agree(&question, output).await?;
-                }
-                false => session.tell(warnings),
-            }
         }
     }
     if !args.yes {
@@ -337,7 +327,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     request.confirm = Some(api.hub.clone());
     let job: Batch = api.post(&path, &request).await?;
     let warnings = job.terms.as_deref().and_then(selection::warnings);
-    if let Some(warnings) = warnings.filter(|_| !is_asked) {
+    if let Some(warnings) = warnings.filter(|_| args.yes) {
         session.tell(warnings);
     }
     if args.wait {

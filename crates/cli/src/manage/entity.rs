@@ -48,7 +48,7 @@ pub enum EntityCommand {
         /// The entity
         #[command(flatten)]
         named: Identified,
-        /// Give up on operations that are held because of a code mismatch: let them fail if the worker does not know the entity
+        /// Give up on held operations: run them once more, and let them fail if the problem persists. This drops a held signal
         #[arg(long)]
         no_hold: bool,
     },

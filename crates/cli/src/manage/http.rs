@@ -159,23 +159,21 @@ impl Api {
         self.call(method, path, Some(json(body))).await
     }
 
-    /// Does the same with the parameter `condition=true`. The inner error is the server's reason if that condition does not hold.
-    pub(crate) async fn change_if<T: DeserializeOwned>(
+    /// Does the same, but returns the server's reason as the inner error if it rejects the change because of this field or
+    /// parameter, with which the user can confirm it.
+    pub(crate) async fn try_change<T: DeserializeOwned>(
         &self,
-        condition: &str,
+        field: &str,
         method: Method,
         path: &str,
         body: &impl Serialize,
     ) -> Result<Result<T, String>, Failure> {
-        let conditional = format!("{path}?{condition}=true");
-        let (status, answer) = self
-            .exchange(method, &conditional, Some(json(body)))
-            .await?;
+        let (status, answer) = self.exchange(method, path, Some(json(body))).await?;
         if status.is_success() {
             return self.read(path, &answer).map(Ok);
         }
         match serde_json::from_slice(&answer) {
-            Ok(ErrorBody { error }) if error.field.as_deref() == Some(condition) => {
+            Ok(ErrorBody { error }) if error.field.as_deref() == Some(field) => {
                 Ok(Err(error.message))
             }
             _ => Err(self.refused(path, status, &answer)),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use http::Method;
 use longhaul_auth::{HubPattern, Right};
 use longhaul_http_types::{
     ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, OnCodeMismatch,
@@ -54,13 +55,16 @@ pub enum HubCommand {
         #[arg(long, value_name = "SIZE", group = "settings")]
         payload_limit: Option<String>,
         /// How long to keep finished instances, such as `7days`, or `never` to never delete them. Applies immediately
-        /// to instances that have already finished
+        /// to instances that have already finished, so you must confirm a period that deletes some
         #[arg(long, value_name = "AGE", group = "settings", value_parser = crate::typed::maybe_duration)]
         retention: Option<String>,
         /// How to handle work that the deployed code cannot run. `hold` keeps it until you roll back. `fail` fails it, including any
         /// work that is held now
         #[arg(long, value_name = "ACTION", group = "settings", value_parser = ["hold", "fail", "default"], ignore_case = true)]
         on_code_mismatch: Option<String>,
+        /// Skip the confirmation prompt, even if a shorter retention period deletes instances
+        #[arg(short, long)]
+        yes: bool,
         /// The server
         #[command(flatten)]
         target: Target,
@@ -165,16 +169,33 @@ pub(super) async fn execute(
             payload_limit,
             retention,
             on_code_mismatch,
+            yes,
             target,
         } => {
             let path = format!("{HUBS}/{}/settings", encoded(&name));
             let sets_limit = payload_limit.is_some();
-            let change = HubChange {
+            let mut change = HubChange {
                 payload_limit,
                 retention,
                 on_code_mismatch,
+                confirm: None,
             };
-            let hub: Hub = Api::open(&target)?.post(&path, &change).await?;
+            let api = Api::open(&target)?;
+            let attempt = api
+                .try_change("confirm", Method::POST, &path, &change)
+                .await?;
+            let hub: Hub = match attempt {
+                Ok(hub) => hub,
+                Err(reason) => {
+                    if yes {
+                        session.tell(reason);
+                    } else {
+                        session.agree(&reason, target.output).await?;
+                    }
+                    change.confirm = Some(name);
+                    api.post(&path, &change).await?
+                }
+            };
             let mut facts = vec![("hub", hub.summary.name.clone())];
             facts.extend(settings(&hub));
             session.say(target.output, shown(&hub, Document::facts(facts)))?;

@@ -47,9 +47,9 @@ impl Input {
 
 /// Parses a time with its zone, or a duration from now, such as `10m`.
 pub(super) fn time(text: &str, now: Time) -> Result<Time, Failure> {
-    let later = || duration::parse_compatibly(text.trim_start_matches('+')).ok();
+    let later = || duration::parse(text.trim_start_matches('+')).ok();
     let time = Zone::of_system().read_zoned(text);
-    let time = time.or_else(|| later().map(|later| now.plus(later.duration)));
+    let time = time.or_else(|| later().map(|later| now.plus(later)));
     time.ok_or_else(|| {
         Failure::mistyped(format!(
             "`{}` is not a time with a zone; write '2026-12-18 11:00:00+01:00', 2026-12-18T10:00:00Z, or 10m for ten minutes from now",

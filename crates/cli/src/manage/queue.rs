@@ -38,6 +38,9 @@ pub enum QueueCommand {
         /// The settings
         #[command(flatten)]
         settings: Box<Settings>,
+        /// Skip the confirmation prompt, even if the change releases paused work
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Override a task queue's limits for one tenant
     ///
@@ -76,7 +79,14 @@ pub enum QueueCommand {
     /// Resume a paused task queue
     Resume(NamedQueue),
     /// Delete a task queue, releasing its backlog from the queue's limits
-    Delete(NamedQueue),
+    Delete {
+        /// The task queue
+        #[command(flatten)]
+        queue: NamedQueue,
+        /// Skip the confirmation prompt, even if this releases paused work
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// Create or replace task queues from a TOML file
     ///
     /// Each task queue gets exactly the settings in the file. If any definition is invalid, nothing changes.
@@ -93,6 +103,9 @@ pub enum QueueCommand {
         /// Validate the file and show the changes without applying them
         #[arg(long)]
         dry_run: bool,
+        /// Skip the confirmation prompt, even if the changes release paused work
+        #[arg(short, long)]
+        yes: bool,
         /// The task hub
         #[command(flatten)]
         target: InHub,
@@ -230,6 +243,7 @@ impl NamedQueue {
         &self,
         method: Method,
         body: &(impl serde::Serialize + Sync),
+        is_agreed: bool,
         session: &mut Session<'_>,
     ) -> Result<QueuesChanged, Failure> {
         let (api, path) = self.open(&[])?;
@@ -237,6 +251,7 @@ impl NamedQueue {
             &api,
             (method, &path),
             body,
+            is_agreed,
             session,
             self.target.target.output,
         )
@@ -244,21 +259,21 @@ impl NamedQueue {
     }
 }
 
-/// Sends a change. If it lets paused work go, asks a user at a terminal first. Scripts get a note with the outcome.
+/// Sends a change. One that releases paused work needs the user's agreement, unless `is_agreed`.
 async fn change(
     api: &Api,
     (method, path): (Method, &str),
     body: &(impl serde::Serialize + Sync),
+    is_agreed: bool,
     session: &mut Session<'_>,
     output: Output,
 ) -> Result<QueuesChanged, Failure> {
-    if session.can_ask(output) {
-        match api
-            .change_if(KEEP_PAUSES, method.clone(), path, body)
-            .await?
-        {
+    if !is_agreed {
+        let conditional = format!("{path}?{KEEP_PAUSES}=true");
+        let attempt = api.try_change(KEEP_PAUSES, method.clone(), &conditional, body);
+        match attempt.await? {
             Ok(changed) => return Ok(changed),
-            Err(reason) => session.agree(&format!("warning: {reason}"), output).await?,
+            Err(reason) => session.agree(&reason, output).await?,
         }
     }
     api.change(method, path, body).await
@@ -277,6 +292,7 @@ pub(super) async fn execute(
             prune,
             prune_paused,
             dry_run,
+            yes,
             target,
         } => {
             let request = QueuesRequest {
@@ -287,11 +303,8 @@ pub(super) async fn execute(
             };
             let api = Api::open_hub(&target)?;
             let (path, output) = (api.in_hub(&["queues"]), target.target.output);
-            let changed = if prune_paused {
-                api.post(&path, &request).await?
-            } else {
-                change(&api, (Method::POST, &path), &request, session, output).await?
-            };
+            let (call, is_agreed) = ((Method::POST, &*path), yes || prune_paused || dry_run);
+            let changed = change(&api, call, &request, is_agreed, session, output).await?;
             return report(
                 session,
                 output,
@@ -299,8 +312,12 @@ pub(super) async fn execute(
                 tables::changes(&changed, dry_run),
             );
         }
-        QueueCommand::Set { queue, settings } => {
-            let changed = queue.change(Method::POST, &settings, session).await?;
+        QueueCommand::Set {
+            queue,
+            settings,
+            yes,
+        } => {
+            let changed = queue.change(Method::POST, &settings, yes, session).await?;
             (queue, changed, None)
         }
         QueueCommand::Tenant {
@@ -337,8 +354,10 @@ pub(super) async fn execute(
             let changed = queue.post(&["resume"], &json!({})).await?;
             (queue, changed, Some("active"))
         }
-        QueueCommand::Delete(queue) => {
-            let changed = queue.change(Method::DELETE, &json!({}), session).await?;
+        QueueCommand::Delete { queue, yes } => {
+            let changed = queue
+                .change(Method::DELETE, &json!({}), yes, session)
+                .await?;
             (queue, changed, Some("deleted"))
         }
     };

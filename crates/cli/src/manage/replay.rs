@@ -57,9 +57,9 @@ pub struct ReplayArgs {
     #[arg(long)]
     strict: bool,
 
-    /// Exit with 10 if a past step would now get a different input
+    /// Pass even if a past step would now get a different input. Added fields are always accepted
     #[arg(long)]
-    fail_on_changed_input: bool,
+    allow_changed_input: bool,
 
     /// Exit with 0 if there are no histories to check or save
     #[arg(long)]
@@ -149,7 +149,7 @@ impl ReplayArgs {
         *running = None;
         let policy = Policy {
             fails_on_warnings: self.strict,
-            fails_on_changed_input: self.fail_on_changed_input,
+            allows_changed_input: self.allow_changed_input,
             allows_empty: self.allow_empty,
         };
         session.print(output, || document(&report, policy), || report.json(policy))?;

@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 
 use clap::Args;
 use longhaul_http_types::{
-    BatchRewinds, Phrase, ReasonRequest, RewindChoice, RewindCondition, RewindPlan, RewoundKind,
-    RewoundOutcome, shell_word,
+    BatchRewinds, LateEvents, Phrase, ReasonRequest, RewindChoice, RewindCondition, RewindPlan,
+    RewindWarning, Rewound, RewoundKind, RewoundOutcome, shell_word,
 };
 
 use crate::document::{Document, Fit};
@@ -25,9 +25,14 @@ pub struct RewindArgs {
     #[arg(long, value_name = "N|failed", requires = "from", value_parser = call)]
     call: Option<Call>,
 
-    /// Also remove the external events that arrived after that step, so that the instance waits for them again
-    #[arg(long, requires = "from")]
+    /// Drop the external events that were kept for the rewind, instead of delivering them. With --from, also remove those that arrived
+    /// after that step
+    #[arg(long)]
     drop_events: bool,
+
+    /// Rerun only the failed steps, even if the code went on after the failure. Use this if those later steps undid nothing
+    #[arg(long, conflicts_with = "from")]
+    only_failed: bool,
 
     /// Also rewind completed and terminated instances. A completed instance needs --from
     #[arg(long)]
@@ -61,9 +66,15 @@ impl RewindArgs {
             },
             failed_call: (self.call == Some(Call::Failed)).then_some(true),
             drop_events: self.drop_events.then_some(true),
+            only_failed: self.only_failed.then_some(true),
             reopen: self.reopen.then_some(true),
             ..ReasonRequest::default()
         }
+    }
+
+    /// Returns whether the user has chosen where the rewind starts.
+    fn has_start(&self) -> bool {
+        self.from.is_some() || self.only_failed
     }
 
     /// Returns the query parameters for a plan.
@@ -75,6 +86,7 @@ impl RewindArgs {
             ("call", request.call.map(|it| it.to_string())),
             ("failedCall", flag(request.failed_call)),
             ("dropEvents", flag(request.drop_events)),
+            ("onlyFailed", flag(request.only_failed)),
             ("reopen", flag(request.reopen)),
         ];
         all.into_iter()
@@ -113,6 +125,7 @@ impl fmt::Display for Flags<'_> {
                 .map(|_| "--call failed".to_owned())
                 .or(request.call.map(|it| format!("--call {it}"))),
             request.drop_events.map(|_| "--drop-events".to_owned()),
+            request.only_failed.map(|_| "--only-failed".to_owned()),
         ];
         flags
             .iter()
@@ -125,6 +138,39 @@ fn line(text: &Phrase) -> String {
     one_line(&text.for_terminal())
 }
 
+/// Lists the names of late events after a colon, such as `: approval, payment (2)`. Returns nothing if they are unknown.
+pub(super) fn event_names(events: &LateEvents) -> String {
+    if events.names.is_empty() {
+        return String::new();
+    }
+    let names = events.names.iter().map(|(name, count)| match count {
+        1 => one_line(name),
+        _ => format!("{} ({count})", one_line(name)),
+    });
+    let others = events.kept.saturating_sub(events.names.values().sum());
+    let others = (others > 0).then(|| format!("and {others} more"));
+    format!(": {}", Vec::from_iter(names.chain(others)).join(", "))
+}
+
+/// Says what becomes of late events.
+fn late_events(events: &LateEvents, fate: &str) -> String {
+    let noun = if events.kept == 1 { "event" } else { "events" };
+    format!("{} late {noun} {fate}{}", events.kept, event_names(events))
+}
+
+/// Formats the result of a rewind.
+pub(super) fn done(rewound: &Rewound) -> String {
+    let fates = [
+        (&rewound.delivered_events, "delivered"),
+        (&rewound.dropped_events, "dropped"),
+    ];
+    let events = fates
+        .into_iter()
+        .filter_map(|(events, fate)| Some(late_events(events.as_ref()?, fate)));
+    let rewound = format!("{}: rewound", one_line(&rewound.instance_id));
+    Vec::from_iter([rewound].into_iter().chain(events)).join("; ")
+}
+
 /// Returns the warnings of a plan, one per line; `None` if there are none.
 pub(super) fn warnings(plan: &RewindPlan) -> Option<String> {
     let lines = Vec::from_iter(
@@ -135,7 +181,15 @@ pub(super) fn warnings(plan: &RewindPlan) -> Option<String> {
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
-/// Does the same for a batch job.
+/// Removes the warning that needs a confirmation from a plan, and returns it as a sentence without a period.
+pub(super) fn take_question(plan: &mut RewindPlan) -> Option<String> {
+    let mut kinds = plan.warnings.iter().map(|it| &it.kind);
+    let position = kinds.position(|it| it == RewindWarning::RESTARTS)?;
+    let warning = line(&plan.warnings.remove(position).text_parts);
+    Some(warning.trim_end_matches('.').to_owned())
+}
+
+/// Formats the warnings for a batch job.
 pub(super) fn batch_warnings(rewinds: &BatchRewinds) -> Option<String> {
     let lines = Vec::from_iter(rewinds.warnings.iter().map(|it| {
         let (id, text) = (one_line(&it.instance_id), line(&it.warning.text_parts));
@@ -180,17 +234,8 @@ pub(super) fn planned(plan: &RewindPlan, options: &RewindArgs) -> Document {
         1 => "1 result is kept.\n".to_owned(),
         kept => format!("{kept} results are kept.\n"),
     });
-    if let Some(events) = plan.late_events {
-        document.push(match events.kept {
-            1 => "1 late event will be delivered.\n".to_owned(),
-            kept => format!("{kept} late events will be delivered.\n"),
-        });
-        if events.dropped > 0 {
-            document.push(format!(
-                "Events dropped over the limit: {}. Send them again after the rewind.\n",
-                events.dropped
-            ));
-        }
+    if let Some(events) = &plan.late_events {
+        document.push(format!("{}.\n", late_events(events, "will be delivered")));
     }
     if !plan.steps.is_empty() {
         let steps = plan.steps.iter().map(|name| match plan.calls.get(name) {
@@ -205,7 +250,14 @@ pub(super) fn planned(plan: &RewindPlan, options: &RewindArgs) -> Document {
     if let Some(warnings) = warnings(plan) {
         document.push(format!("\n{warnings}\n"));
     }
-    let has_chosen = options.from.is_some()
+    if let Some(rejection) = &plan.rejection {
+        document.push(format!(
+            "\nThis rewind is rejected: {}.\n",
+            one_line(rejection)
+        ));
+    }
+    let has_chosen = options.has_start()
+        && plan.rejection.is_none()
         && plan
             .choices
             .windows(2)
@@ -313,8 +365,8 @@ fn repeated(plan: &RewindPlan) -> Document {
     document
 }
 
-/// Formats the combined plans of a batch job. The choices are shown if the user has not chosen a step yet.
-pub(super) fn batch_planned(rewinds: &BatchRewinds, has_step: bool) -> Document {
+/// Formats the combined plans of a batch job. The choices are shown if the user has not chosen where to start yet.
+pub(super) fn batch_planned(rewinds: &BatchRewinds, has_start: bool) -> Document {
     let checked = match rewinds.checked {
         0 => return Document::from(""),
         1 => "the 1 instance that was checked".to_owned(),
@@ -344,6 +396,9 @@ pub(super) fn batch_planned(rewinds: &BatchRewinds, has_step: bool) -> Document 
             fit,
         ));
     }
+    if let Some(events) = &rewinds.late_events {
+        document.push(format!("{}.\n", late_events(events, "will be delivered")));
+    }
     if let Some(warnings) = batch_warnings(rewinds) {
         document.push(format!("\n{warnings}\n"));
     }
@@ -351,15 +406,17 @@ pub(super) fn batch_planned(rewinds: &BatchRewinds, has_step: bool) -> Document 
         from,
         call,
         failed_call,
+        only_failed,
         reopen,
         text_parts,
         ..
-    } in rewinds.choices.iter().filter(|_| !has_step)
+    } in rewinds.choices.iter().filter(|_| !has_start)
     {
         let request = ReasonRequest {
             from: from.clone(),
             call: *call,
             failed_call: *failed_call,
+            only_failed: *only_failed,
             reopen: *reopen,
             ..ReasonRequest::default()
         };

@@ -6,9 +6,10 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use http::Method;
 use longhaul_http_types::{
-    InstanceRef, Page, Schedule, ScheduleChange, ScheduleOperation, ScheduleOutcome,
-    ScheduleOverlap, ScheduleRequest, ScheduleSetting, Time,
+    BackfillRequest, Backfilled, InstanceRef, Page, Schedule, ScheduleChange, ScheduleOperation,
+    ScheduleOutcome, ScheduleOverlap, ScheduleRequest, ScheduleSetting, Time, Zone,
 };
 use serde_json::json;
 
@@ -35,6 +36,8 @@ pub enum ScheduleCommand {
     Set(UpdateArgs),
     /// Trigger a schedule immediately
     Run(Identified),
+    /// Run a cron schedule for past due times that have no run
+    Backfill(BackfillArgs),
     /// Stop a schedule from starting orchestrations until you resume it
     Pause(Identified),
     /// Resume a paused schedule
@@ -68,10 +71,10 @@ pub struct SettingsArgs {
     /// Tag to add to every run; can be repeated, and replaces all existing tags (cron only)
     #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = tag, conflicts_with = "every")]
     tags: Vec<(String, String)>,
-    /// Whether to skip or allow a run while the previous one is in progress (cron only) [default: skip]
+    /// Whether to queue, skip or allow a run while the previous one is in progress (cron only) [default: queue]
     #[arg(long, value_name = "POLICY", conflicts_with = "every")]
     overlap: Option<Overlap>,
-    /// How late a run can still start after an outage (cron only) [default: 24h]
+    /// How late a run can still start, after an outage or in the queue (cron only) [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration, conflicts_with = "every")]
     catch_up: Option<Duration>,
     /// When to start: `2026-12-18T10:00:00Z`, or `10m` for ten minutes from now [default: now, or after one interval]
@@ -98,8 +101,33 @@ pub struct UpdateArgs {
     clear: Vec<Setting>,
 }
 
+/// A schedule and a range of its past due times.
+#[derive(Debug, Args)]
+pub struct BackfillArgs {
+    #[command(flatten)]
+    named: Identified,
+    /// The due time to run, or the start of a range, such as `2026-12-18T05:00:00Z`
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    from: Time,
+    /// The end of the range, inclusive [default: the same as --from]
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    to: Option<Time>,
+    /// Skip the confirmation prompt, even if due times may have run already
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Parses a time with a zone. Unlike the other times of a schedule, it cannot be a duration from now.
+fn past_time(text: &str) -> Result<Time, &'static str> {
+    let time = Zone::of_system().read_zoned(text);
+    time.ok_or(
+        "write a time with a zone, such as '2026-12-18 06:00:00+01:00' or 2026-12-18T05:00:00Z",
+    )
+}
+
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Overlap {
+    Queue,
     Skip,
     Allow,
 }
@@ -127,6 +155,7 @@ impl SettingsArgs {
             version: self.version.clone(),
             tags: (!self.tags.is_empty()).then(|| self.tags.iter().cloned().collect()),
             overlap: self.overlap.map(|it| match it {
+                Overlap::Queue => ScheduleOverlap::Queue,
                 Overlap::Skip => ScheduleOverlap::Skip,
                 Overlap::Allow => ScheduleOverlap::Allow,
             }),
@@ -183,6 +212,7 @@ pub(super) async fn execute(
             return watched.show("schedules", None, tables::one, session).await;
         }
         ScheduleCommand::Run(named) => return run(named, session).await,
+        ScheduleCommand::Backfill(args) => return backfill(args, session).await,
         ScheduleCommand::Create(args) => {
             (ScheduleOperation::Create, args.creation(now)?, args.named)
         }
@@ -248,6 +278,38 @@ async fn run(named: Identified, session: &mut Session<'_>) -> Result<Outcome, Fa
         .await?;
     let table = format!("{}: started", one_line(&started.instance_id));
     session.say(named.target.target.output, shown(&started, table))?;
+    Ok(Outcome::Done)
+}
+
+async fn backfill(
+    BackfillArgs {
+        named,
+        from,
+        to,
+        yes,
+    }: BackfillArgs,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let api = Api::open_hub(&named.target)?;
+    let path = api.in_hub(&["schedules", &named.id, "backfill"]);
+    let mut request = BackfillRequest {
+        from,
+        to,
+        allow_repeats: yes.then_some(true),
+    };
+    let attempt = api
+        .try_change("allowRepeats", Method::POST, &path, &request)
+        .await?;
+    let result: Backfilled = match attempt {
+        Ok(result) => result,
+        Err(reason) => {
+            session.agree(&reason, named.target.target.output).await?;
+            request.allow_repeats = Some(true);
+            api.post(&path, &request).await?
+        }
+    };
+    let table = tables::backfilled(&one_line(&named.id), &result);
+    session.say(named.target.target.output, shown(&result, table))?;
     Ok(Outcome::Done)
 }
 

@@ -256,7 +256,7 @@ fn waiting(found: &Backlog, clock: &Clock) -> Document {
     );
     if has_holds {
         text.push(
-            "HELD: the deployed code cannot run this work; see `longhaul cluster health`.\n"
+            "HELD: the deployed code cannot run this work, or a signal cannot be applied; see `longhaul cluster health`.\n"
                 .to_owned(),
         );
     }

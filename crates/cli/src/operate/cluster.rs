@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use longhaul_http_types::{FindingKind, Severity};
 use longhaul_proto::admin::v1 as wire;
 use serde_json::Value;
 
@@ -13,42 +14,6 @@ use super::{
     restart, seal, tables,
 };
 use crate::document::Document;
-
-/// Kinds of warnings that remain until an operator acts, so that `longhaul cluster wait` does not wait for their end.
-const LASTING_WARNINGS: &[&str] = &[
-    "disk-nearly-full",
-    "waiting-memory",
-    "write-stall",
-    "compaction-debt",
-    "retention-behind",
-    "clocks-apart",
-    "few-partitions",
-    "paused-for-long",
-    "work-without-worker",
-    "work-delayed",
-    "work-not-accepted",
-    "instances-retrying",
-    "work-parked",
-    "work-held",
-    "activity-failing",
-    "signals-dropped",
-    "issuer-down",
-    "certificate-expiring",
-    "certificate-not-reloaded",
-    "worker-unresponsive",
-    "worker-not-reading",
-    "work-given-back",
-    "work-missed",
-    "backup-failing",
-    "backup-behind",
-    "backup-gap",
-    "backup-damaged",
-    "backup-diverged",
-    "backup-not-shared",
-    "backup-url-differs",
-    "backup-log-held",
-    "sealed",
-];
 
 fn seal_in_words(seal: wire::SealState) -> Option<&'static str> {
     match seal {
@@ -74,8 +39,8 @@ pub enum ClusterCommand {
     Health(WatchedTarget),
     /// Wait for the cluster to become healthy
     ///
-    /// You can run this command before the nodes have started. It prints problems while it waits. Warnings about disks,
-    /// clocks, certificates, backups and applications are printed but do not block it.
+    /// You can run this command before the nodes have started. It prints problems while it waits, and waits only for those
+    /// that affect the cluster's availability. Problems with applications and backups never block it.
     Wait(WaitArgs),
     /// Check whether a node can restart without causing an outage
     ///
@@ -259,12 +224,18 @@ pub(super) fn is_healthy(report: &wire::HealthReport) -> bool {
     findings.all(|finding| finding.severity() <= wire::Severity::Note)
 }
 
-/// Returns whether the cluster is healthy, apart from [`LASTING_WARNINGS`].
 fn is_up(report: &wire::HealthReport) -> bool {
-    let mut findings = report.findings.iter();
-    findings.all(|finding| match finding.severity() {
-        wire::Severity::Warning => LASTING_WARNINGS.contains(&&*finding.kind),
-        severity => severity <= wire::Severity::Note,
+    !report.findings.iter().any(affects_availability)
+}
+
+pub(super) fn affects_availability(finding: &wire::Finding) -> bool {
+    finding.affects_availability.unwrap_or_else(|| {
+        let severity = match finding.severity() {
+            wire::Severity::Critical => Severity::Critical,
+            wire::Severity::Warning => Severity::Warning,
+            wire::Severity::Note | wire::Severity::Unspecified => Severity::Note,
+        };
+        FindingKind::name_affects_availability(&finding.kind, severity)
     })
 }
 

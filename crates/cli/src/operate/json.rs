@@ -36,6 +36,7 @@ pub(super) fn health(report: &wire::HealthReport) -> Value {
         json!({
             "severity": tables::severity(finding),
             "kind": finding.kind,
+            "affects_availability": cluster::affects_availability(finding),
             "what": finding.what,
             "advice": finding.advice,
         })

@@ -472,6 +472,18 @@ async fn a_cluster_is_waited_for_until_it_is_healthy() {
     let ended = against(&cluster, &words).await;
     assert_eq!(ended.code(), 0);
     assert!(ended.results.contains("12 % left"), "{}", ended.results);
+    // The server decides. Only for one of an earlier release does the CLI look at the kind.
+    for (kind, affects_availability, code) in [
+        ("schedule-overdue", None, 0),
+        ("of-a-later-release", Some(false), 0),
+        ("of-a-later-release", Some(true), 6),
+    ] {
+        cluster.find(vec![wire::Finding {
+            affects_availability,
+            ..warning(kind, "something is wrong")
+        }]);
+        assert_eq!(against(&cluster, &words).await.code(), code, "{kind}");
+    }
     cluster.find(vec![disk, warning("node-down", "n2 is down")]);
     let ended = against(&cluster, &words).await;
     assert_eq!(ended.code(), 6);

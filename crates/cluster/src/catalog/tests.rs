@@ -233,3 +233,26 @@ fn a_partition_is_lost_with_the_data_of_a_majority() {
     assert!(!replace(4, "a", 1), "two of three are left");
     assert!(replace(5, "b", 2));
 }
+
+/// Replicas that replay an old log must reject what its release rejected.
+#[test]
+fn splits_and_moves_in_any_order_are_accepted_from_the_level_of_release_0_3_on() {
+    for (level, is_accepted) in [(FeatureLevel::V0_2, false), (FeatureLevel::V0_3, true)] {
+        let mut catalog = catalog();
+        catalog.apply(Command::RaiseProtocol(level.protocol()));
+        for nodes in [[1, 2, 3], [1, 4, 5]] {
+            let replicas = vec![nodes.map(NodeId).to_vec(); 2];
+            catalog.apply(Command::Want { replicas });
+        }
+        let not_the_first_move = Command::Move {
+            partition: PartitionId(0),
+            change: Move {
+                add: Some(NodeId(5)),
+                remove: Some(NodeId(3)),
+            },
+        };
+        let split = Command::BeginSplit(catalog.next_split(PartitionId(1)));
+        let accepted = [not_the_first_move, split].map(|it| catalog.apply(it) == Reply::Done);
+        assert_eq!(accepted, [is_accepted; 2], "{level:?}");
+    }
+}

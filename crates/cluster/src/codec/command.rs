@@ -8,8 +8,8 @@ use prost::Message;
 use super::{
     DecodeFault, array, decode, hub_name, hubs::set_hub, hubs::set_hub_message, ids, keys::key,
     keys::key_id, keys::key_message, keys::revoke, keys::revoke_message, move_message, move_of,
-    needed, nodes, numbers, partition, partition_count, partitions, queues, state::member_state,
-    state::member_state_message,
+    needed, nodes, numbers, partition, partition_count, partitions, queues, retention,
+    state::member_state, state::member_state_message,
 };
 use crate::catalog::{Addresses, ClusterSpec, Command, Join, Split};
 use crate::meta::RequestId;
@@ -119,6 +119,9 @@ fn command_message(command: &Command) -> proto::Command {
             base: *base,
             change: Some(queues::change_message(change)),
         }),
+        Command::SetRetention(node, rules) => {
+            Kind::SetRetention(retention::rules_message(*node, rules))
+        }
         Command::SetHub(name, setting) => Kind::SetHub(set_hub_message(name, *setting)),
     };
     proto::Command { kind: Some(kind) }
@@ -170,6 +173,10 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
             base: message.base,
             change: queues::change(message.change)?,
         },
+        Kind::SetRetention(message) => {
+            let (node, rules) = retention::rules(message);
+            Command::SetRetention(node, rules)
+        }
         Kind::SetHub(message) => set_hub(message)?,
         Kind::CreateHub(name) => Command::CreateHub(hub_name(&name)?),
         Kind::RecreateHub(name) => Command::RecreateHub(hub_name(&name)?),

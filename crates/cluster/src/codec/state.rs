@@ -18,6 +18,7 @@ use super::{
     keys::{key, key_message, revocation, revocation_message},
     move_message, move_of, needed, nodes,
     reply::{reply, reply_message},
+    retention::{rules, rules_message},
 };
 use crate::catalog::{Catalog, Keys, Member, MemberState, Members, Phase, Plan};
 use crate::meta::State;
@@ -131,6 +132,11 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
         keys: catalog.keys.by_id.values().map(key_message).collect(),
         sessions_since: catalog.keys.sessions_since,
         protocol: catalog.protocol,
+        retention: catalog
+            .retention
+            .iter()
+            .map(|(node, rules)| rules_message(*node, rules))
+            .collect(),
         split_parents: super::numbers(catalog.map.parents()),
         splitting: catalog.splitting.map(|it| it.0.into()),
         revocations: catalog
@@ -178,6 +184,7 @@ fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
             ),
         },
         protocol: message.protocol,
+        retention: message.retention.into_iter().map(rules).collect(),
     })
 }
 

@@ -212,6 +212,7 @@ fn state() -> State {
         map: spec().partitions.into(),
         splitting: None,
         protocol: 0,
+        retention: BTreeMap::new(),
         spec: spec(),
         members: Members {
             all: BTreeMap::from([

@@ -977,6 +977,9 @@ pub struct CreateInstanceRequest {
 pub struct OrchestrationIdReusePolicy {
     #[prost(enumeration = "OrchestrationStatus", repeated, tag = "1")]
     pub replaceable_status: ::prost::alloc::vec::Vec<i32>,
+    /// Sent only by older SDKs, such as Go 0.6. It changes the meaning of the list.
+    #[prost(enumeration = "CreateOrchestrationAction", tag = "2")]
+    pub action: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateInstanceResponse {
@@ -1432,6 +1435,39 @@ impl WorkerCapability {
             "WORKER_CAPABILITY_HISTORY_STREAMING" => Some(Self::HistoryStreaming),
             "WORKER_CAPABILITY_SCHEDULED_TASKS" => Some(Self::ScheduledTasks),
             "WORKER_CAPABILITY_LARGE_PAYLOADS" => Some(Self::LargePayloads),
+            _ => None,
+        }
+    }
+}
+/// The action to take if the existing instance has a listed status. With any other status, the start is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CreateOrchestrationAction {
+    /// The start is refused. Only Go 0.6 means this: for other clients, zero is the absence of an action.
+    Error = 0,
+    /// The start succeeds and changes nothing.
+    Ignore = 1,
+    /// The instance is replaced, even if it is running.
+    Terminate = 2,
+}
+impl CreateOrchestrationAction {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Error => "ERROR",
+            Self::Ignore => "IGNORE",
+            Self::Terminate => "TERMINATE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ERROR" => Some(Self::Error),
+            "IGNORE" => Some(Self::Ignore),
+            "TERMINATE" => Some(Self::Terminate),
             _ => None,
         }
     }

@@ -118,6 +118,87 @@ fn a_rejection_names_the_setting_and_the_reason() {
     }
 }
 
+#[test]
+fn an_ambiguous_expression_is_rejected_with_a_spelling_for_each_meaning() {
+    for (cron, spellings) in [
+        (
+            "0 0 9 1-7 * Mon",
+            &["0 0 9 1-7 * +Mon", "0 9 1-7 * Mon"][..],
+        ),
+        ("30 0 9 1,15 * 1-5", &["30 0 9 1,15 * +1-5"]),
+        ("0 0 8 */2 * 1", &["0 0 8 */2 * +1", "0 8 1-31/2 * 1"]),
+        ("0 9 */2 * MON", &["0 9 */2 * +MON", "0 9 1-31/2 * MON"]),
+        (
+            "0 0 12 ? * 2-6",
+            &["0 0 12 ? * MON-FRI", "0 0 12 ? * TUE-SAT"],
+        ),
+        ("0 0 12 ? * 6L", &["0 0 12 ? * FRIL", "0 0 12 ? * SATL"]),
+        ("0 0 12 ? * 6#3", &["0 0 12 ? * FRI#3", "0 0 12 ? * SAT#3"]),
+        (
+            "0 0 12 ? * 1,7",
+            &["0 0 12 ? * SUN,SAT", "0 0 12 ? * MON,SUN"],
+        ),
+        ("0 0 12 ? * 0-7/2", &["0 0 12 ? * SUN-SAT/2"]),
+    ] {
+        Expression::parse(cron, "UTC").expect("stored schedules keep running");
+        let message = check_unambiguous(cron).expect_err(cron).message;
+        let quoted = Vec::from_iter(message.split('"').skip(1).step_by(2));
+        assert_eq!(quoted, spellings, "{message}");
+        for spelling in spellings {
+            Expression::parse(spelling, "UTC").expect(spelling);
+            assert_eq!(check_unambiguous(spelling), Ok(()));
+        }
+    }
+    assert_eq!(
+        next("0 0 9 1-7 * +MON", "UTC", "2027-01-01T00:00:00Z", 2),
+        ["2027-01-04T09:00:00+00:00", "2027-02-01T09:00:00+00:00"]
+    );
+}
+
+#[test]
+fn expressions_on_which_the_dialects_agree_are_not_ambiguous() {
+    for cron in [
+        "@daily",
+        "0 9 1-7 * MON",
+        "0 9 ? * 1",
+        "0 9 */2 * *",
+        "0 0 9 * * 1-5",
+        "0 0 9 15 * ?",
+        "0 0 9 ? * *",
+        "0 0 9 ? * MON#1",
+    ] {
+        assert_eq!(check_unambiguous(cron), Ok(()), "{cron}");
+    }
+}
+
+#[test]
+fn long_names_are_abbreviated_and_other_words_stay() {
+    for (cron, short) in [
+        ("0 8 * * Monday-FRIDAY", "0 8 * * Mon-FRI"),
+        ("0 8 * april,Sept Tues,thurs#2", "0 8 * apr,Sep Tue,thu#2"),
+        ("0 8 LW JUL FridayL", "0 8 LW JUL FriL"),
+        ("0 8 * * FRIL,Montag,Mondayé", "0 8 * * FRIL,Montag,Moné"),
+        ("@monthly", "@monthly"),
+    ] {
+        assert_eq!(abbreviate_names(cron), short);
+    }
+}
+
+#[test]
+fn a_windows_time_zone_is_rejected_with_its_iana_name() {
+    let london = parse_zone("gmt standard time").expect_err("a Windows name");
+    assert!(london.message.ends_with(" Europe/London"), "{london}");
+    for (windows, iana) in windows_zones() {
+        assert!(
+            parse_zone(windows)
+                .expect_err(windows)
+                .message
+                .ends_with(iana)
+        );
+        parse_zone(iana).expect(iana);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(200) })]
 

@@ -1,12 +1,14 @@
 //! Runs a schedule against the engine, in the role of the partition's leader.
 
+mod queue;
+
 use longhaul_engine::batch::take_batch;
 use longhaul_engine::command::DueOperation;
 use longhaul_engine::history::entity_event::{OperationText, operation_signaled};
 use longhaul_engine::mem::MemTables;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, Effect, Reply, Tables, apply};
-use longhaul_types::{HubId, PartitionCount, PartitionId};
+use longhaul_types::{FeatureLevel, HubId, PartitionCount, PartitionId};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -71,6 +73,7 @@ impl Leader {
             started: Vec::new(),
             rejections: 0,
         };
+        leader.commit(Command::RaiseFeatureLevel(FeatureLevel::CURRENT));
         leader.request(&Request::Create(settings));
         leader
     }
@@ -293,7 +296,7 @@ fn runs_with_large_inputs_catch_up_singly_and_a_pause_records_the_rest_as_missed
 fn manual_runs_do_not_make_it_forget_an_unfinished_run() {
     let mut leader = Leader::with(every_minute(Overlap::Skip));
     leader.run_until(60);
-    for number in 0..20 {
+    for number in 0..200 {
         leader.enqueue(&Request::Watch(format!("manual-{number}")));
     }
     leader.be_down_until(61);

@@ -1,18 +1,18 @@
 //! Moves work items between the [holds](crate::holds) and the other components.
 
-use longhaul_engine::code_mismatch::CodeMismatch;
+use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::dispatch::take_turn;
 use longhaul_engine::turn::terminate;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 use longhaul_types::HubId;
 
 use super::{Dispatcher, Position};
-use crate::holds::Refusal;
+use crate::holds::{Group, Hold, Refusal};
 use crate::lease::redelivery_policy::RedeliveryReason;
 use crate::lease::{Body, Lease};
 use crate::queue::tracker::ItemState;
 use crate::queue::{End, Entry};
-use crate::{Class, FlowControl, Item, LeaseId};
+use crate::{Class, FlowControl, Item, LeaseId, WorkKind};
 
 /// Number of the items that a group of holds offers at a time.
 const WINDOW: usize = 8;
@@ -37,6 +37,27 @@ fn window(flow_control: &FlowControl, hub: HubId) -> usize {
     match flow_control.gate(hub) {
         Some(_) => WINDOW_WITH_TASK_QUEUES,
         None => WINDOW,
+    }
+}
+
+/// Returns the class with which every stream may try the items of a group again, if some have refused them.
+fn without_refusals(group: &Group) -> Option<Class> {
+    let class = &group.class;
+    class.is_held().then(|| class.clone().released().held())
+}
+
+impl Dispatcher {
+    /// Returns whether an entity is blocked by a signal that cannot be applied.
+    #[must_use]
+    pub fn holds_signal(&self, key: &InstanceKey) -> bool {
+        let is_signal = |(_, hold, _): (_, &Hold, _)| hold.error.kind == MismatchKind::Signal;
+        !self.holds.is_empty() && self.holds.of(key).any(is_signal)
+    }
+
+    /// Returns the same, and also true if an operator has given up on the entity's held batch since.
+    #[must_use]
+    pub fn has_held_signal(&self, key: &InstanceKey) -> bool {
+        self.holds_signal(key) || self.holds.is_given_up(&Item::Batch(key.clone()))
     }
 }
 
@@ -78,7 +99,17 @@ impl HeldItems<'_> {
             let trials = &mut dispatcher.holds.trials;
             trials.refuse(stream, (kind, &class.name), now);
         }
-        if !dispatcher.holds.has_name(key.hub, kind, &class.name) {
+        let is_first = !dispatcher.holds.has_name(key.hub, kind, &class.name);
+        if is_first && mismatch.kind == MismatchKind::Signal {
+            // The error's message may quote the signal's input.
+            tracing::warn!(
+                partition = %dispatcher.partition,
+                hub = key.hub.0,
+                entity = %key.id,
+                error_type = %mismatch.error_type,
+                "holding a signal that cannot be applied, which blocks its entity; `longhaul entity why` shows the cause and the fix",
+            );
+        } else if is_first {
             tracing::warn!(
                 partition = %dispatcher.partition,
                 hub = key.hub.0,
@@ -158,6 +189,14 @@ impl HeldItems<'_> {
         withdrawn.iter().for_each(|it| self.withdraw(it));
     }
 
+    /// Lets all streams try the held entities of a task hub again.
+    pub fn renew_entities(&mut self, hub: HubId) {
+        let withdrawn = self.0.holds.reclassify(|group| {
+            without_refusals(group).filter(|_| (group.hub, group.kind) == (hub, WorkKind::Entity))
+        });
+        withdrawn.iter().for_each(|it| self.withdraw(it));
+    }
+
     /// Ends an instance whose termination has arrived, if its turn is held. No worker could do that.
     pub fn terminate(
         &mut self,
@@ -188,10 +227,7 @@ impl HeldItems<'_> {
         let mut withdrawn = holds.tick(|hub| flow_control.gate(hub).is_some());
         if now.since(holds.renewed_at) >= redelivery.park_retry {
             holds.renewed_at = *now;
-            withdrawn.extend(holds.reclassify(|group| {
-                let class = &group.class;
-                class.is_held().then(|| class.clone().released().held())
-            }));
+            withdrawn.extend(holds.reclassify(without_refusals));
         }
         withdrawn.iter().for_each(|it| self.withdraw(it));
     }
@@ -224,10 +260,19 @@ impl HeldItems<'_> {
 
     /// Gives the tracker the details of an item that it has just got back.
     fn restore(&mut self, item: &Item) {
-        let Dispatcher { holds, tracker, .. } = &mut *self.0;
+        let Dispatcher {
+            holds,
+            tracker,
+            batch_limits,
+            ..
+        } = &mut *self.0;
         let Some(hold) = holds.get(item) else {
             return;
         };
+        if hold.error.kind == MismatchKind::Signal {
+            // Otherwise the operations behind the signal would run with it, and fail with it if an operator has given up.
+            batch_limits.shrink(item.key());
+        }
         tracker.set_ended(item.key(), hold.has_ended);
         if let Some(entry) = tracker.get_mut(item).filter(|_| hold.is_redelivered) {
             entry.inherit();

@@ -123,8 +123,6 @@ pub struct FailureSample {
     pub details: Option<Bytes>,
     /// Number of dropped signals among the failures of an entity.
     pub dropped: u64,
-    /// An entity that has dropped one of them.
-    pub dropped_by: Option<InstanceId>,
 }
 
 /// A histogram of durations. Two buckets cover a factor of two.
@@ -372,7 +370,6 @@ impl DispatchStats {
                 let sample = FailureSample {
                     count: it.count,
                     dropped: if is_dropped { it.count } else { 0 },
-                    dropped_by: is_dropped.then(|| key.id.clone()),
                     ..FailureSample::once(it.at, key, Some(&it.details))
                 };
                 self.fail((key.hub, WorkKind::Entity, name.clone()), sample);
@@ -402,7 +399,6 @@ impl FailureSample {
         }
         self.count += other.count;
         self.dropped += other.dropped;
-        self.dropped_by = self.dropped_by.take().or(other.dropped_by);
     }
 
     fn once(at: Timestamp, key: &InstanceKey, details: Option<&Bytes>) -> Self {
@@ -414,7 +410,6 @@ impl FailureSample {
             // A copy, because a slice would keep the whole log entry in memory.
             details: details.map(|details| Bytes::copy_from_slice(details)),
             dropped: 0,
-            dropped_by: None,
         }
     }
 }

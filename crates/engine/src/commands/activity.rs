@@ -4,6 +4,7 @@ use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature};
 
 use super::context::Context;
+use super::descendants;
 use super::rewind::renumber;
 use crate::effects::Reply;
 use crate::instance::Activity;
@@ -31,5 +32,6 @@ pub(crate) fn complete(
         false => event,
     };
     context.push_result(key, &activity.awaited_by, event)?;
+    descendants::settle(context, key)?;
     Ok(Reply::Done)
 }

@@ -150,6 +150,16 @@ pub(crate) fn bury_inbox(
     key: &InstanceKey,
     kept: &[InboxMessage],
 ) -> Result<(), TableFault> {
+    bury_from_inbox(context, key, kept, |_| true)
+}
+
+/// Does the same for those messages that `goes` accepts.
+pub(crate) fn bury_from_inbox(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    kept: &[InboxMessage],
+    goes: impl Fn(&InboxMessage) -> bool,
+) -> Result<(), TableFault> {
     if !purges_blobs(context, key) {
         return Ok(());
     }
@@ -158,7 +168,8 @@ pub(crate) fn bury_inbox(
         if matches!(
             read(&message.event),
             Stored::Raised(_) | Stored::TaskCompleted(_) | Stored::OperationCompleted(_)
-        ) {
+        ) && goes(message)
+        {
             let found = blobs::in_event(&message.event).into_iter();
             references.extend(found.map(|it| (it.into(), BTreeSet::new())));
         }

@@ -108,7 +108,7 @@ impl<'a> Context<'a> {
     }
 
     /// Puts a message that is not for a particular execution into the inbox of a live instance, such as a client's
-    /// event. A failed instance may keep the message for a rewind.
+    /// event. An instance that has ended may keep the message for a rewind.
     pub(crate) fn push_from_client(
         &mut self,
         key: &InstanceKey,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature, Timestamp};
 
 use super::context::Context;
-use super::purge;
+use super::{descendants, purge};
 use crate::command::{CreateInstance, ReusePolicy};
 use crate::dispatch;
 use crate::effects::{Effect, Reply};
@@ -29,19 +29,17 @@ pub(crate) fn from_client(
         reuse,
         retry_window,
     } = create;
-    let mut reply = Reply::Done;
     if let Some(existing) = context.tables.instance(&key)? {
         if is_retry(existing, &creation, at, retry_window) {
             return Ok(Reply::Done);
         }
-        match verdict(existing.status, existing.effective_status(), &reuse) {
-            Verdict::Replace => purge::make_way(context, &key)?,
-            Verdict::Refuse(reply) => return Ok(reply),
-        }
-        reply = Reply::Replaced;
+        return match verdict(existing.status, existing.effective_status(), &reuse) {
+            Verdict::Replace => replace(context, key, creation).map(|()| Reply::Replaced),
+            Verdict::Refuse(reply) => Ok(reply),
+        };
     }
     insert(context, key, creation)?;
-    Ok(reply)
+    Ok(Reply::Done)
 }
 
 /// Returns whether an earlier attempt of the request created the existing instance. Source: stock clients repeat
@@ -113,9 +111,20 @@ pub(crate) fn restart(
         parent_trace,
         request_fingerprint: 0,
     };
-    purge::make_way(context, &key)?;
-    insert(context, key, creation)?;
+    replace(context, key.clone(), creation)?;
+    super::scheduled_runs::reopened(context, &key)?;
     Ok(Reply::Done)
+}
+
+/// Creates an instance in place of the one that has its key.
+pub(crate) fn replace(
+    context: &mut Context<'_>,
+    key: InstanceKey,
+    creation: Creation,
+) -> Result<(), TableFault> {
+    let inheritance = purge::make_way(context, &key)?;
+    insert(context, key.clone(), creation)?;
+    inheritance.map_or(Ok(()), |it| descendants::inherit(context, &key, it))
 }
 
 pub(crate) fn insert(
@@ -157,6 +166,7 @@ pub(crate) fn insert(
         activities: Map::default(),
         timers: Map::default(),
         children: Map::default(),
+        lineage: None,
         locks: BTreeMap::new(),
         history: History::default(),
         rewinds: None,

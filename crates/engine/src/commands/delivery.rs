@@ -3,7 +3,7 @@
 use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
 
 use super::context::Context;
-use super::{create, entity, locks, purge, rewind, terminate};
+use super::{create, descendants, entity, locks, rewind, terminate};
 use crate::effects::Reply;
 use crate::entity::{INSTANCE_ENDED, INSTANCE_OPEN, Operation};
 use crate::history::entity_event::{self, OperationText};
@@ -84,31 +84,22 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
             seq,
             end,
         } => child_ended(context, &target, &execution, seq, end),
+        MessageBody::ChildReport(report) => descendants::receive(context, &target, *report),
         MessageBody::Terminate {
             output,
             recurse,
             only_child_of,
             at_once,
         } => {
-            if let Some(expected) = only_child_of {
-                let is_child = context
-                    .tables
-                    .instance(&target)?
-                    .and_then(|it| it.parent.as_ref())
-                    .is_some_and(|it| {
-                        (&it.instance, &it.execution, it.seq)
-                            == (&expected.0, &expected.1, expected.2)
-                    });
-                if !is_child {
-                    return Ok(());
-                }
-            }
             let request = terminate::Request {
                 output,
                 recurse,
                 at_once,
             };
-            terminate::request(context, &target, request).map(drop)
+            match only_child_of {
+                Some(child) => descendants::terminate_child(context, &target, child, request),
+                None => terminate::request(context, &target, request).map(drop),
+            }
         }
     }
 }
@@ -123,7 +114,7 @@ pub(crate) fn start_child(
 ) -> Result<(), TableFault> {
     if let Some(existing) = context.tables.instance(&key)? {
         if existing.status.is_terminal() {
-            purge::make_way(context, &key)?;
+            return create::replace(context, key, creation);
         } else if existing.parent.as_ref().is_some_and(|it| {
             (&it.instance, &it.execution, it.task_id)
                 == (&parent.instance, &parent.execution, parent.task_id)
@@ -131,11 +122,7 @@ pub(crate) fn start_child(
             // The parent has started this child before, with the same action id. Its worker has one task of that id and
             // needs one result. If this is a retry of a child that was rewound by itself, only the new number still counts.
             if context.has(Feature::RewindKeepsCompletedChildren) {
-                context
-                    .tables
-                    .instance_mut(&key)?
-                    .expect("just seen")
-                    .parent = creation.parent;
+                descendants::relink(context, &key, creation.parent)?;
             }
             return Ok(());
         } else {
@@ -173,16 +160,13 @@ fn start_detached(
 ) -> Result<(), TableFault> {
     match context.tables.instance(&key)? {
         Some(existing) if !existing.status.is_terminal() => Ok(()),
-        Some(_) => {
-            purge::make_way(context, &key)?;
-            create::insert(context, key, creation)
-        }
+        Some(_) => create::replace(context, key, creation),
         None => create::insert(context, key, creation),
     }
 }
 
 /// Signals to an entity whether an instance is still open.
-fn check_instance(
+pub(super) fn check_instance(
     context: &mut Context<'_>,
     key: &InstanceKey,
     entity: InstanceId,
@@ -222,6 +206,7 @@ fn child_ended(
     end: ChildEnd,
 ) -> Result<(), TableFault> {
     let at = context.real;
+    descendants::note_result(context, key, (execution, seq))?;
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(());
     };

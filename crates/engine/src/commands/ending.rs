@@ -1,10 +1,11 @@
 //! Ends an instance, whether its orchestrator has completed or a client has terminated it.
 
 use bytes::Bytes;
+use longhaul_types::{ExecutionId, InstanceId};
 
 use super::context::Context;
 use super::rewind::late;
-use super::{blobs, locks};
+use super::{blobs, descendants, locks};
 use crate::effects::Effect;
 use crate::history::event;
 use crate::instance::{Activity, Child, InboxMessage, Status, Timer};
@@ -18,6 +19,8 @@ pub(crate) struct End {
     pub(crate) output: Option<Bytes>,
     pub(crate) failure: Option<Bytes>,
     pub(crate) parent: Parent,
+    /// Whether its activities are dropped. No execution waits for them, and a termination is meant to stop the instance's work.
+    pub(crate) is_termination: bool,
 }
 
 /// How the parent learns that the instance has ended.
@@ -25,8 +28,10 @@ pub(crate) struct End {
 pub(crate) enum Parent {
     /// [`end`] sends the message to the parent.
     IsTold,
-    /// The client that computed the turn has put a message to the parent into it, if one is needed.
+    /// The client that computed the turn has put a message to the parent into it.
     HearsOtherwise,
+    /// The client that computed the turn has left that message out, because no parent waits for the result.
+    GetsNoResult,
 }
 
 /// Terminates the children, too, with the given output.
@@ -34,6 +39,18 @@ pub(crate) struct Recursion {
     pub(crate) output: Option<Bytes>,
     /// Whether they end without a last turn.
     pub(crate) at_once: bool,
+}
+
+impl Recursion {
+    /// Returns the message that terminates one child: (parent, execution, number).
+    pub(crate) fn message(&self, child: (InstanceId, ExecutionId, u64)) -> MessageBody {
+        MessageBody::Terminate {
+            output: self.output.clone(),
+            recurse: true,
+            only_child_of: Some(child),
+            at_once: self.at_once,
+        }
+    }
 }
 
 /// Makes the instance terminal: stores the result, clears its inbox and timers, releases its locks, and notifies its
@@ -45,7 +62,8 @@ pub(crate) fn end(
     end: End,
     recursion: Option<Recursion>,
 ) -> Result<(), TableFault> {
-    let at = context.real;
+    let real = context.real;
+    let at = context.tables.partition_mut().horizon.record_end(real);
     let instance = context
         .tables
         .instance_mut(key)?
@@ -57,8 +75,6 @@ pub(crate) fn end(
     instance.touch(at);
     instance.replay_pending = false;
     let execution = instance.execution.clone();
-    // No execution waits for these activities, and a termination is meant to stop the instance's work.
-    let drops_activities = end.status == Status::Terminated && !instance.activities.is_empty();
     if late::are_kept(context, end.status) {
         late::sift(context, key)?;
     } else {
@@ -66,25 +82,43 @@ pub(crate) fn end(
         queue::clear::<InboxMessage>(context.tables, key)?;
     }
     map::clear::<Timer>(context.tables, key)?;
-    if drops_activities {
+    if end.is_termination {
+        drop_activities(context, key)?;
+    }
+    match recursion {
+        Some(recursion) => terminate_children(context, key, &recursion)?,
+        None => descendants::detach_children(context, key)?,
+    }
+    locks::release_all(context, key, &execution)?;
+    let (output, failure) = (end.output.as_ref(), end.failure.as_ref());
+    match end.parent {
+        Parent::IsTold => notify_parent(context, key, end.status, output, failure)?,
+        Parent::HearsOtherwise => {}
+        Parent::GetsNoResult => descendants::owe_report(context, key)?,
+    }
+    descendants::settle(context, key)?;
+    context
+        .effects
+        .push(Effect::StatusChanged { key: key.clone() });
+    context.touch(key);
+    Ok(())
+}
+
+/// Drops the activities of an instance, whether they are queued or running.
+pub(crate) fn drop_activities(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+) -> Result<(), TableFault> {
+    if context
+        .tables
+        .instance(key)?
+        .is_some_and(|it| !it.activities.is_empty())
+    {
         map::clear::<Activity>(context.tables, key)?;
         context
             .effects
             .push(Effect::ActivitiesVoided { key: key.clone() });
     }
-    match recursion {
-        Some(recursion) => terminate_children(context, key, &recursion)?,
-        None => map::clear::<Child>(context.tables, key)?,
-    }
-    locks::release_all(context, key, &execution)?;
-    if end.parent == Parent::IsTold {
-        let (output, failure) = (end.output.as_ref(), end.failure.as_ref());
-        notify_parent(context, key, end.status, output, failure)?;
-    }
-    context
-        .effects
-        .push(Effect::StatusChanged { key: key.clone() });
-    context.touch(key);
     Ok(())
 }
 
@@ -98,15 +132,10 @@ pub(crate) fn terminate_children(
     let parent = context.tables.instance(key)?.expect("the parent exists");
     let execution = parent.execution.clone();
     for (seq, child) in map::first::<Child>(context.tables, key, usize::MAX)? {
-        let body = MessageBody::Terminate {
-            output: recursion.output.clone(),
-            recurse: true,
-            only_child_of: Some((key.id.clone(), execution.clone(), seq)),
-            at_once: recursion.at_once,
-        };
+        let body = recursion.message((key.id.clone(), execution.clone(), seq));
         context.send(InstanceKey::new(key.hub, child.instance), body);
     }
-    map::clear::<Child>(context.tables, key)
+    descendants::detach_children(context, key)
 }
 
 /// Tells the parent's execution, if there is one, how its child ended.
@@ -136,6 +165,7 @@ pub(crate) fn tell_parent(
     let Some(parent) = instance.and_then(|instance| instance.parent.clone()) else {
         return Ok(());
     };
+    descendants::before_result(context, key)?;
     let body = MessageBody::ChildEnded {
         execution: parent.execution.clone(),
         seq: parent.seq,

@@ -1,6 +1,7 @@
 //! Deletes ended instances, entities, and everything in a task hub that was deleted.
 
 use super::context::Context;
+use super::descendants::{self, Inheritance};
 use super::{blobs, ending, entity, locks, removed};
 use crate::command::PurgeTarget;
 use crate::effects::{Effect, Reply};
@@ -59,9 +60,12 @@ pub(crate) fn remove(
 
 /// Deletes the instance that has the key, so that a new one can take its place. If it was live, its parent is told that
 /// it was terminated.
-pub(crate) fn make_way(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+pub(crate) fn make_way(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+) -> Result<Option<Inheritance>, TableFault> {
     let Some(existing) = context.tables.instance(key)? else {
-        return Ok(());
+        return Ok(None);
     };
     if !existing.status.is_terminal() {
         let execution = existing.execution.clone();
@@ -72,7 +76,9 @@ pub(crate) fn make_way(context: &mut Context<'_>, key: &InstanceKey) -> Result<(
         ending::notify_parent(context, key, Status::Terminated, None, Some(&failure))?;
         locks::release_all(context, key, &execution)?;
     }
-    delete(context, key)
+    let inheritance = descendants::bequeath(context, key)?;
+    delete(context, key)?;
+    Ok(inheritance)
 }
 
 fn delete(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
@@ -82,6 +88,7 @@ fn delete(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault
     let (execution, sealed) = (existing.execution.clone(), existing.history.sealed);
     let has_list_rows = lists::has_rows(existing);
     let rewinds = existing.rewinds.clone();
+    descendants::before_deletion(context, key)?;
     blobs::bury_all(context, key)?;
     if has_list_rows {
         lists::remove_all(context.tables, key)?;

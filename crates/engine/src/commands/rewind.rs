@@ -8,8 +8,8 @@
 //! OS is OrchestratorStarted, and ES is ExecutionStarted with its execution id.
 //!
 //! [`cut`] decides what is removed. A failure that the orchestrator has handled stays, because the decisions after it depend on it:
-//! see [`failures`]. A terminated instance only loses its termination. The actions of a turn that failed are removed, but do not take
-//! effect twice: see [`withdrawn`].
+//! see [`failures`]. A terminated instance loses its termination, and the steps that its worker has decided after that. These and the
+//! actions of a turn that failed do not take effect twice: see [`withdrawn`].
 //!
 //! The new execution waits for everything that the earlier one was waiting for: timers are armed again, [`calls`] and lock
 //! requests without a result are resumed, and [`children`] follow their parent.
@@ -17,7 +17,7 @@
 //! An activity that is still running continues, and is completed under the execution that scheduled it. Its result goes
 //! to the new execution only if the remaining history has the activity without a result; otherwise it is dropped.
 //! Activities and calls that have succeeded after the end of the execution keep their results, and external events
-//! that a failed one has not processed are delivered: see [`late`].
+//! that it has not processed are delivered: see [`late`].
 //!
 //! The earlier execution released its locks when it ended, but in the replay of its history the orchestrator is still
 //! inside its critical sections. The entities are therefore locked again before the first turn. SDKs also unlock
@@ -93,7 +93,7 @@ pub(crate) fn from_client(
 fn refusal(obstacle: Obstacle, options: &RewindOptions) -> Reply {
     match obstacle {
         Obstacle::NotFailed(status) => Reply::NotFailed(status),
-        _ if options.feature() != Some(Feature::RewindOptions) => Reply::Refused,
+        _ if matches!(options.feature(), None | Some(Feature::RewindFromStep)) => Reply::Refused,
         _ => Reply::NotRewound(obstacle),
     }
 }
@@ -114,19 +114,19 @@ fn rewind(
         Ok(cut) => cut,
         Err(obstacle) => return Ok(refusal(obstacle, options)),
     };
+    super::descendants::before_rewind(context, key, parent)?;
     let late = take_leftovers(context, key, &events, &cut, options)?;
     let events = cut.failures.renumbering.apply(events);
     let mut past = Past::of(&events, cut.places);
     past.renumbering = cut.failures.renumbering;
     let late = late::release(late, &mut past, &execution);
-    // Now the inbox is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
+    // Now the inbox's head is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
     map::load::<Activity>(context.tables, key)?;
 
     let instance = context.tables.instance_mut(key)?.expect("just read");
     let (old_execution, sealed) = (instance.execution.clone(), instance.history.sealed);
     let old_status = instance.status;
     instance.execution = execution.clone();
-    instance.parent = parent;
     instance.status = Status::Running;
     instance.turns += 1;
     instance.completed_at = None;
@@ -190,6 +190,7 @@ fn rewind(
         .effects
         .push(Effect::StatusChanged { key: key.clone() });
     context.offer_turn(key)?;
+    super::scheduled_runs::reopened(context, key)?;
     Ok(Reply::Done)
 }
 
@@ -201,11 +202,7 @@ fn take_leftovers(
     cut: &Cut,
     options: &RewindOptions,
 ) -> Result<Vec<InboxMessage>, TableFault> {
-    let late_events = match options.from.as_ref().is_some_and(|it| it.drop_events) {
-        true => late::Events::Drop,
-        false => late::Events::Keep,
-    };
-    let (late, _) = late::take(context, key, late_events)?;
+    let (late, _) = late::take(context, key, late::Events::of(options))?;
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     instance.late_events = LateEvents::default();
     instance.edit_handover(|handover| {

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use longhaul_types::{Feature, Timestamp, limits};
 
 use super::context::Context;
+use super::descendants;
 use super::ending::{self, End, Parent, Recursion};
 use crate::effects::{Effect, Reply};
 use crate::history::read::{termination_output, time_of};
@@ -41,7 +42,7 @@ impl Request {
         })
     }
 
-    fn recursion(&self) -> Option<Recursion> {
+    pub(crate) fn recursion(&self) -> Option<Recursion> {
         self.recurse.then(|| Recursion {
             output: self.output.clone(),
             at_once: self.at_once,
@@ -55,6 +56,8 @@ impl Request {
 /// that waits for its locks is ended immediately, too, because it has no turns until it has them.
 ///
 /// If the first turn is leased when the instance is ended immediately, its completion will be stale.
+///
+/// An instance that has finished keeps its status, but the work that it has left is stopped.
 pub(crate) fn request(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -65,18 +68,33 @@ pub(crate) fn request(
     request.at_once &= needs_no_worker;
     let terminated = event::execution_terminated(at, request.output.as_deref(), request.recurse);
     let terminated = context.name_caller(terminated);
+    let tracks_descendants = context.has(Feature::Descendants);
+    if let Some(recursion) = request.recursion() {
+        descendants::terminate_detached(context, key, &recursion)?;
+    }
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
     };
     if instance.status.is_terminal() {
+        if tracks_descendants {
+            ending::drop_activities(context, key)?;
+            descendants::settle(context, key)?;
+        }
         return Ok(Reply::Done);
     }
     if request.at_once || instance.status == Status::Pending || instance.regains_locks() {
         end_now(context, key, Some(terminated), &request)?;
         return Ok(Reply::Done);
     }
-    // The first termination counts.
     if needs_no_worker && instance.is_terminating() {
+        // The first termination counts, but it must not spare the children from a recursive one.
+        if tracks_descendants
+            && request.recurse
+            && let Some((event, first)) = waiting(context, key)?.filter(|(_, it)| !it.recurse)
+        {
+            request.output = first.output;
+            end_now(context, key, Some(event), &request)?;
+        }
         return Ok(Reply::Done);
     }
     let kind = InboxKind::Terminated {
@@ -234,6 +252,7 @@ pub(crate) fn end_now(
         output: output.cloned(),
         failure: None,
         parent: Parent::IsTold,
+        is_termination: true,
     };
     ending::end(context, key, end, request.recursion())
 }

@@ -7,7 +7,7 @@ use longhaul_types::{ExecutionId, Feature, limits};
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
 use super::rewind::withdrawn;
-use super::{blobs, locks, removed, terminate, timers};
+use super::{blobs, descendants, locks, removed, terminate, timers};
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
 use crate::early::Digest;
 use crate::effects::{Effect, Reply};
@@ -59,6 +59,7 @@ pub(crate) fn complete(
     }
 
     let (before, custom_status) = (instance.status, instance.custom_status.clone());
+    let was_terminating = instance.is_terminating();
     let consumed: Vec<InboxMessage> =
         queue::take_front(context.tables, &key, turn.consumed as usize)?;
     let repeated = withdrawn::take_repeated(context, &key, &mut turn)?;
@@ -70,10 +71,14 @@ pub(crate) fn complete(
         true => take_own_events(&key, &mut turn.messages),
         false => Vec::new(),
     };
+    let has_result = |it: &Outgoing| matches!(it, Outgoing::Parent(_));
     let parent = match &turn.computed {
         None => Parent::IsTold,
-        Some(_) => Parent::HearsOtherwise,
+        Some(_) if turn.messages.iter().any(has_result) => Parent::HearsOtherwise,
+        Some(_) => Parent::GetsNoResult,
     };
+    // A termination stops the instance's work, whether or not this turn has seen it, and even if the turn completes or fails the instance.
+    let is_stopped = was_terminating && context.has(Feature::Descendants);
     let (episode, events, execution) = match turn.computed {
         None => {
             let instance = context.tables.instance_mut(&key)?.expect("just changed");
@@ -133,7 +138,9 @@ pub(crate) fn complete(
         queue::push_back(context.tables, &key, message)?;
     }
 
-    schedule_activities(context, &key, &execution, &turn.facts, turn.activities)?;
+    if !is_stopped {
+        schedule_activities(context, &key, &execution, &turn.facts, turn.activities)?;
+    }
     if turn.ending.is_none() {
         make_timers(context, &key, &execution, turn.timers)?;
     }
@@ -147,12 +154,15 @@ pub(crate) fn complete(
             output,
             failure,
         }) => {
-            let recursion = recursion(status, &consumed, output.as_ref());
+            let is_termination = is_stopped || status == Status::Terminated;
+            let recursion =
+                recursion(status, &consumed, output.as_ref()).filter(|_| is_termination);
             let end = End {
                 status,
                 output,
                 failure,
                 parent,
+                is_termination,
             };
             ending::end(context, &key, end, recursion)?;
         }
@@ -394,6 +404,7 @@ fn send(
                 task_id,
                 mut creation,
             } => {
+                let origin = descendants::origin_for_links(context, key)?;
                 let instance = context.tables.instance_mut(key)?.expect("just changed");
                 let seq = instance.next_seq();
                 instance.children.inline.insert(
@@ -407,6 +418,7 @@ fn send(
                     creation.parent = Some(
                         ParentLink {
                             seq,
+                            origin,
                             ..(*parent).clone()
                         }
                         .into(),
@@ -425,14 +437,14 @@ fn recursion(
     consumed: &[InboxMessage],
     output: Option<&Bytes>,
 ) -> Option<Recursion> {
-    let recurse = consumed.iter().find_map(|message| match message.kind {
-        InboxKind::Terminated { recurse } => Some(recurse),
-        _ => None,
-    });
-    (status == Status::Terminated && recurse == Some(true)).then(|| Recursion {
-        output: output.cloned(),
-        at_once: false,
-    })
+    let mut recursion = consumed
+        .iter()
+        .find_map(terminate::Request::of)?
+        .recursion()?;
+    if status == Status::Terminated {
+        recursion.output = output.cloned();
+    }
+    Some(recursion)
 }
 
 /// Starts a new generation in the same record. Its inbox begins with ExecutionStarted and the events carried over.
@@ -492,7 +504,7 @@ fn renew(
     let is_result = |message: &InboxMessage| message.execution.is_some();
     queue::remove_where(context.tables, key, is_result, |counts| counts.results)?;
     map::clear::<Timer>(context.tables, key)?;
-    map::clear::<Child>(context.tables, key)?;
+    descendants::before_new_generation(context, key)?;
     let instance = context.tables.instance_mut(key)?.expect("just changed");
     let sealed = instance.history.sealed;
     instance.execution = execution;

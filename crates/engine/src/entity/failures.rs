@@ -20,7 +20,7 @@ pub const DROPPED_WINDOW: Duration = Duration::from_secs(24 * 3600);
 pub struct Failures {
     /// Calls that have failed, and signals whose code has thrown an error.
     pub failed: Option<Box<FailureCount>>,
-    /// Signals whose outcome could not be committed, and messages of the entity that have no valid target.
+    /// Held signals that an operator has given up on, and messages of the entity that have no valid target.
     pub dropped: Option<Box<FailureCount>>,
 }
 

@@ -5,6 +5,7 @@ use super::{List, ListRow, Map, Queue, map, queue};
 use crate::entity::{Operation, Queued, Scheduled};
 use crate::instance::{Activity, Child, InboxKind, InboxMessage, Timer};
 use crate::key::InstanceKey;
+use crate::lineage::Detached;
 use crate::tables::{TableFault, Tables};
 
 /// Implements [`map::Entry`] for the type of a row and a field of a record.
@@ -61,6 +62,37 @@ map_entry!(
         self.operation.caller.is_none()
     }
 );
+
+impl map::Entry for Detached {
+    const LIST: List = List::Detached;
+
+    fn map<'a>(
+        tables: &'a mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<Option<&'a Map<Self>>, TableFault> {
+        let instance = tables.instance(key)?;
+        Ok(instance.and_then(|it| Some(&it.lineage.as_ref()?.detached)))
+    }
+
+    fn map_mut<'a>(
+        tables: &'a mut dyn Tables,
+        key: &InstanceKey,
+    ) -> Result<Option<&'a mut Map<Self>>, TableFault> {
+        let instance = tables.instance_mut(key)?;
+        Ok(instance.and_then(|it| Some(&mut it.lineage.as_mut()?.detached)))
+    }
+
+    fn into_row(self) -> ListRow {
+        ListRow::Detached(self)
+    }
+
+    fn from_row(row: ListRow) -> Option<Self> {
+        match row {
+            ListRow::Detached(child) => Some(child),
+            _ => None,
+        }
+    }
+}
 
 impl queue::Entry for InboxMessage {
     const LIST: List = List::Inbox;

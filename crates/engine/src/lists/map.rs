@@ -1,7 +1,7 @@
 //! Entries by number, of which those beyond the [`InlineLimit`] are rows.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use super::{InlineLimit, List, ListRow, damaged};
 use crate::key::InstanceKey;
@@ -110,6 +110,15 @@ pub fn get<T: Entry>(
 pub fn visit<T: Entry>(
     tables: &mut dyn Tables,
     key: &InstanceKey,
+    visitor: impl FnMut(u64, &T) -> ControlFlow<()>,
+) -> Result<(), TableFault> {
+    visit_from(tables, key, 0, visitor)
+}
+
+fn visit_from<T: Entry>(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    start: u64,
     mut visitor: impl FnMut(u64, &T) -> ControlFlow<()>,
 ) -> Result<(), TableFault> {
     let Some(map) = T::map(tables, key)? else {
@@ -118,12 +127,12 @@ pub fn visit<T: Entry>(
     if map.spilled == 0 {
         let _ = map
             .inline
-            .iter()
+            .range(start..)
             .try_for_each(|(number, entry)| visitor(*number, entry));
         return Ok(());
     }
-    let mut inline = map.inline.clone().into_iter().peekable();
-    let mut after = None;
+    let mut inline = map.inline.clone().split_off(&start).into_iter().peekable();
+    let mut after = start.checked_sub(1);
     loop {
         let page = tables.list_page(key, T::LIST, after, PAGE_ROWS)?;
         let is_last = page.len() < PAGE_ROWS;
@@ -158,6 +167,23 @@ pub fn first<T: Entry>(
     let mut entries = Vec::new();
     visit(tables, key, |number, entry: &T| {
         if entries.len() == limit {
+            return ControlFlow::Break(());
+        }
+        entries.push((number, entry.clone()));
+        ControlFlow::Continue(())
+    })?;
+    Ok(entries)
+}
+
+/// Returns the entries whose numbers are in a range, in order.
+pub(crate) fn range<T: Entry>(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    numbers: Range<u64>,
+) -> Result<Vec<(u64, T)>, TableFault> {
+    let mut entries = Vec::new();
+    visit_from(tables, key, numbers.start, |number, entry: &T| {
+        if number >= numbers.end {
             return ControlFlow::Break(());
         }
         entries.push((number, entry.clone()));

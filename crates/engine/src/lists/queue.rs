@@ -307,6 +307,27 @@ pub(crate) fn remove_where<T: Entry>(
     rebalance::<T>(tables, key)
 }
 
+/// Keeps only the entries that `stays` accepts, which sees all of them in order, and moves them out of the head. Entries that the
+/// caller then puts into the head come before them. The caller has to [`rebalance`] the queue.
+pub(crate) fn retain_in_rows<T: Entry>(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    mut stays: impl FnMut(&T) -> bool,
+) -> Result<(), TableFault> {
+    let queue = existing::<T>(tables, key)?;
+    queue.head.retain(&mut stays);
+    for number in queue.rows() {
+        let mut entries = read(tables, key, number)?;
+        let count = entries.len();
+        entries.retain(&mut stays);
+        if entries.len() < count {
+            take::<T>(tables, key, number)?;
+            put(tables, key, number, entries)?;
+        }
+    }
+    spill::<T>(tables, key, 0)
+}
+
 /// Passes the parts of the queue that may have an entry with this [`Entry::indexed_as`] to `edit`, in order, until it
 /// breaks. It may change them in any way. Returns whether it has broken.
 pub(crate) fn edit_indexed<T: Entry>(
@@ -340,12 +361,22 @@ pub(crate) fn rebalance<T: Entry>(
     let Some(limit) = InlineLimit::of(tables) else {
         return Ok(());
     };
-    let head = &mut existing::<T>(tables, key)?.head;
+    let head = &existing::<T>(tables, key)?.head;
     let fitting = limit.fitting(head.iter().map(T::bytes));
-    if fitting >= head.len() {
+    spill::<T>(tables, key, fitting)
+}
+
+/// Moves all but the first `staying` entries of the head into rows.
+fn spill<T: Entry>(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    staying: usize,
+) -> Result<(), TableFault> {
+    let head = &mut existing::<T>(tables, key)?.head;
+    if staying >= head.len() {
         return Ok(());
     }
-    for entry in head.split_off(fitting).into_iter().rev() {
+    for entry in head.split_off(staying).into_iter().rev() {
         let rows = &mut existing::<T>(tables, key)?.spilled_mut().rows;
         rows.start -= 1;
         let number = rows.start;

@@ -148,4 +148,14 @@ impl Action {
     pub(super) fn ends_execution(&self) -> bool {
         matches!(self, Self::Complete { .. } | Self::ContinueAsNew { .. })
     }
+
+    pub(super) fn is_terminated_end(&self) -> bool {
+        matches!(
+            self,
+            Self::Complete {
+                status: Status::Terminated,
+                ..
+            }
+        )
+    }
 }

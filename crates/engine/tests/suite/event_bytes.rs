@@ -119,6 +119,7 @@ fn creation(parts: &Parts) -> Creation {
         &execution,
     );
     let parent = ParentLink {
+        origin: None,
         instance: parent_id,
         execution,
         task_id: parts.id,

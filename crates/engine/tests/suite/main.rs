@@ -20,6 +20,7 @@ mod callers;
 mod computed;
 mod creation;
 mod decisions;
+mod descendants;
 mod early_timers;
 mod entity_failures;
 mod event_bytes;

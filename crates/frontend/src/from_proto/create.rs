@@ -5,12 +5,15 @@ use std::time::Duration;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
-use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationIdReusePolicy, TraceContext};
+use longhaul_proto::sidecar::{
+    CreateInstanceRequest, CreateOrchestrationAction, OrchestrationIdReusePolicy, TraceContext,
+};
 use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
 use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::limits::Limits;
+use crate::user_agent;
 use crate::validation::Refusal;
 use crate::validation::fields::{
     START_AT, START_EXECUTION, START_ID, START_INPUT, START_NAME, START_REQUESTED, START_REUSE,
@@ -123,6 +126,19 @@ fn reuse_policy(policy: Option<OrchestrationIdReusePolicy>) -> Result<ReusePolic
         }
     }
     Ok(ReusePolicy::Replace(replaceable))
+}
+
+/// Returns the action of a reuse policy, which only older SDKs have.
+///
+/// `ERROR` is zero and therefore not sent, so it is recognized by the user agent of Go 0.6. An unknown action also counts as
+/// `ERROR`, as it does in that SDK's own backend.
+pub(crate) fn reuse_action(
+    request: &CreateInstanceRequest,
+    agent: &str,
+) -> Option<CreateOrchestrationAction> {
+    let policy = request.orchestration_id_reuse_policy.as_ref()?;
+    let is_go_0_6 = user_agent::is_go(agent) && !user_agent::names_go_sdk(agent);
+    (policy.action != 0 || is_go_0_6).then(|| policy.action())
 }
 
 /// Returns a hash of the request. It is never 0.

@@ -20,7 +20,7 @@ pub(crate) use activity::activity_result;
 pub(crate) use batch::{batch_answer, failure as batch_failure};
 pub(crate) use calls::{raise_event, resume, rewind_reason, suspend, terminate};
 pub(crate) use computed::{computed_batch, computed_turn, posted, steering};
-pub(crate) use create::create_instance;
+pub(crate) use create::{create_instance, reuse_action};
 pub(crate) use entities::{EntityPage, Signal, clean_entity_storage, entity_query, signal};
 pub(crate) use purge::{Purge, Skip, purge, skip};
 pub(crate) use queries::{EndedPage, InstancePage, instance_query, list_ids};

@@ -4,6 +4,7 @@ use longhaul_engine::query::{EndedFilter, InstanceFilter, TimePosition};
 use longhaul_proto::sidecar::{ListInstanceIdsRequest, QueryInstancesRequest};
 use longhaul_types::{HubId, HubName};
 
+use crate::export::ExportKey;
 use crate::paging::{self, Key, Listing};
 use crate::to_proto::Detail;
 use crate::validation::Refusal;
@@ -67,7 +68,7 @@ pub(crate) struct EndedPage {
     /// The filter.
     pub(crate) filter: EndedFilter,
     /// The page begins after this position.
-    pub(crate) after: Option<TimePosition>,
+    pub(crate) after: Option<ExportKey>,
     /// Maximum number of ids.
     pub(crate) size: usize,
     /// The listing to which the token of the next page belongs.
@@ -317,7 +318,8 @@ mod tests {
             last_instance_key: key,
             ..asked
         });
-        assert_eq!(second.expect("valid").after, Some(place()));
+        let (last, era) = (place(), 0);
+        assert_eq!(second.expect("valid").after, Some(ExportKey { last, era }));
         let cases: [(_, &'static Row, &'static Rule); 2] = [
             (
                 ListInstanceIdsRequest {

@@ -8,19 +8,21 @@
 //!
 //! A tree is only deleted if all instances in it have ended. Children are deleted before their parents: if the call is
 //! interrupted, the remaining instances can still be found through their parents.
+//!
+//! A purge by filter spares the instances that are [still needed](longhaul_routing::Need).
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::InstanceFilter;
-use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Status as State};
-use longhaul_partition::WaitFor;
+use longhaul_engine::{Command, InstanceKey, InstanceView, Reply};
 use longhaul_proto::sidecar::{
     PurgeInstancesRequest, PurgeInstancesResponse, purge_instances_request,
 };
-use longhaul_routing::PartitionClient;
+use longhaul_routing::{PartitionClient, TreeObstacle};
+use longhaul_types::InstanceId;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
@@ -40,10 +42,6 @@ const TARGETS_MAX: usize = 128;
 
 /// Time between the response and the caller's deadline. Some SDKs set the deadline to the timeout of the filter.
 const ANSWER_MARGIN: Duration = Duration::from_millis(250);
-
-/// Maximum time to wait for the end of a child whose parent was terminated. The child's own termination may still be
-/// processed by its worker.
-const ENDING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Notes for the audit log which instances a request names.
 fn note(audit: &Audit, request: &PurgeInstancesRequest) {
@@ -88,6 +86,7 @@ pub(crate) async fn call(
         pending: Vec::new(),
         deleted: 0,
         live: 0,
+        open: None,
     };
     let reached = match purge {
         Purge::One {
@@ -97,7 +96,7 @@ pub(crate) async fn call(
             let reached = sweep.all(key.clone()).await?;
             match key {
                 Some(key) if sweep.live > 0 && is_orchestration => {
-                    return Err(refused(&key));
+                    return Err(refused(&key, sweep.open));
                 }
                 Some(_) | None => reached,
             }
@@ -111,8 +110,15 @@ pub(crate) async fn call(
     })
 }
 
-fn refused(key: &InstanceKey) -> Status {
-    let refusal: validation::Refusal = PURGE_ID.refuse(&LIVE, &key.id);
+/// Returns the error for an instance that has not ended, or whose descendant `open` has not.
+fn refused(key: &InstanceKey, open: Option<InstanceId>) -> Status {
+    let id = &key.id;
+    if let Some(descendant) = open.filter(|it| it != id) {
+        return Status::failed_precondition(format!(
+            "cannot purge '{id}' recursively, because its descendant '{descendant}' has not finished: terminate '{descendant}' first"
+        ));
+    }
+    let refusal: validation::Refusal = PURGE_ID.refuse(&LIVE, id);
     refusal.into()
 }
 
@@ -121,6 +127,13 @@ fn refused(key: &InstanceKey) -> Status {
 enum Reached {
     TheEnd,
     TheTimeLimit,
+}
+
+/// How the caller has selected an instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Selection {
+    ById,
+    ByFilter,
 }
 
 struct Sweep<'a> {
@@ -133,6 +146,8 @@ struct Sweep<'a> {
     deleted: u64,
     /// Number of instances that were not deleted because they have not ended.
     live: u64,
+    /// The last such instance that was found in a tree.
+    open: Option<InstanceId>,
 }
 
 impl Sweep<'_> {
@@ -144,7 +159,7 @@ impl Sweep<'_> {
         for key in keys {
             reached = if self.recursive && !key.id.is_entity() {
                 if let Some(root) = self.view(&key).await? {
-                    self.tree(root).await?;
+                    self.tree(root, Selection::ById).await?;
                 }
                 self.progress()
             } else {
@@ -185,11 +200,19 @@ impl Sweep<'_> {
                 return Ok(Reached::TheEnd);
             }
             let mut reached = Reached::TheEnd;
-            for view in found {
-                if self.recursive {
-                    self.tree(view).await?;
-                } else {
-                    self.add(target(view)).await?;
+            let is_selected = |parent: &InstanceView| filter.admits(parent);
+            let needs = self
+                .service
+                .dependencies
+                .router
+                .needs(&found, &is_selected)
+                .await;
+            let needs = needs.map_err(|error| status::of_read_error(&error))?;
+            for (view, need) in found.into_iter().zip(needs) {
+                match need {
+                    Some(_) => {}
+                    None if self.recursive => self.tree(view, Selection::ByFilter).await?,
+                    None => self.add(target(view)).await?,
                 }
                 reached = self.progress();
                 if reached == Reached::TheTimeLimit {
@@ -210,74 +233,33 @@ impl Sweep<'_> {
         }
     }
 
-    /// Deletes an instance and all of its descendants. If one of them has not ended, counts it and deletes nothing.
-    async fn tree(&mut self, root: InstanceView) -> Result<(), Status> {
-        if !root.status.is_terminal() {
-            self.live += 1;
+    /// Deletes an instance with all of its descendants, or nothing if one of them is open or is spared.
+    async fn tree(&mut self, root: InstanceView, selection: Selection) -> Result<(), Status> {
+        let router = &self.service.dependencies.router;
+        let tree = router.finished_tree(root, self.until).await;
+        let levels = match tree.map_err(|error| status::of_read_error(&error))? {
+            Ok(levels) => levels,
+            Err(TreeObstacle::Open(id)) => {
+                self.live += 1;
+                self.open = Some(id);
+                return Ok(());
+            }
+            Err(TreeObstacle::NeedsUpgrade(error)) => {
+                return Err(Status::failed_precondition(error.to_string()));
+            }
+        };
+        let mut ties = levels.iter().flatten().filter_map(|it| it.ties.as_ref());
+        if selection == Selection::ByFilter && ties.any(|it| it.activities > 0 || it.holds_replaced)
+        {
             return Ok(());
         }
-        let mut seen = HashSet::from([root.key.id.clone()]);
-        let mut generations = vec![vec![root]];
-        while let Some(parents) = generations.last().filter(|parents| !parents.is_empty()) {
-            let mut children = Vec::new();
-            for parent in parents {
-                for id in self.children(parent).await? {
-                    if !seen.insert(id.id.clone()) {
-                        continue;
-                    }
-                    match self.ended_child(&id, parent.status).await? {
-                        Some(child) if child.status.is_terminal() => children.push(child),
-                        Some(_) => {
-                            self.live += 1;
-                            return Ok(());
-                        }
-                        None => {}
-                    }
-                }
-            }
-            generations.push(children);
-        }
-        for generation in generations.into_iter().rev() {
-            for view in generation {
+        for level in levels.into_iter().rev() {
+            for view in level {
                 self.add(target(view)).await?;
             }
             self.flush().await?;
         }
         Ok(())
-    }
-
-    async fn children(&self, parent: &InstanceView) -> Result<Vec<InstanceKey>, Status> {
-        let client = self.service.dependencies.router.client(&parent.key);
-        let children = client.children(&parent.key).await;
-        let children = children.map_err(|error| status::of_read_error(&error))?;
-        let key = |id| InstanceKey::new(parent.key.hub, id);
-        Ok(children.into_iter().map(key).collect())
-    }
-
-    /// Returns a child; `None` if it does not exist. If its parent was terminated, waits up to [`ENDING_TIMEOUT`] for
-    /// the child's end.
-    async fn ended_child(
-        &self,
-        key: &InstanceKey,
-        parent: State,
-    ) -> Result<Option<InstanceView>, Status> {
-        let child = self.view(key).await?;
-        let is_ending = parent == State::Terminated
-            && child
-                .as_ref()
-                .is_some_and(|child| !child.status.is_terminal());
-        if !is_ending {
-            return Ok(child);
-        }
-        let latest = Instant::now() + ENDING_TIMEOUT;
-        let latest = self.until.map_or(latest, |until| until.min(latest));
-        let client = self.service.dependencies.router.client(key);
-        match tokio::time::timeout_at(latest, client.wait(key, WaitFor::Ended)).await {
-            Ok(ended) => ended
-                .map(Some)
-                .map_err(|error| status::of_read_error(&error)),
-            Err(_) => Ok(child),
-        }
     }
 
     async fn view(&self, key: &InstanceKey) -> Result<Option<InstanceView>, Status> {

@@ -1,12 +1,12 @@
 //! RewindInstance: removes the failures of a failed instance, so that it continues. Only the HTTP API can set further options, which it
-//! passes as an extension of the request.
+//! passes as extensions of the request.
 
 use bytes::Bytes;
-use longhaul_engine::rewind::{FromStep, RewindOptions};
+use longhaul_engine::rewind::{FromStep, Obstacle, RewindOptions};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_routing::RewindRefusal;
+use longhaul_routing::{Compensations, RewindRefusal};
 use longhaul_types::{ExecutionId, Feature, NeedsUpgrade};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
@@ -35,6 +35,8 @@ pub(super) async fn call(
         .or(from.map(RewindOptions::from))
         .unwrap_or_default();
     let from = options.from.as_ref().map(|it| it.name.clone());
+    let compensations = request.extensions().get::<Compensations>().copied();
+    let options = (options, compensations.unwrap_or_default());
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let execution = service.fresh_id();
@@ -46,27 +48,24 @@ pub(super) async fn call(
         .propose(name.of(audit.name_caller(rewind)))
         .await
         .map_err(|error| status::of_propose_error(&error, Repeat::Doubles))?;
-    if let (Reply::Refused, Some(step)) = (&reply, from) {
+    if let (Reply::Refused | Reply::NotRewound(Obstacle::NoSuchStep), Some(step)) = (&reply, from) {
         return Err(Status::failed_precondition(format!(
             "instance '{}' has not called an activity or sub-orchestration named '{}'",
             key.id,
             longhaul_types::excerpt::of(&step)
         )));
     }
-    if let Reply::NotRewound(_) = reply {
-        return Err(Status::failed_precondition(not_allowed(&key)));
-    }
     status::of_reply(reply, &key.id)?;
     Ok(RewindInstanceResponse {})
 }
 
-/// Returns the command for a rewind, unless the cluster cannot make it yet.
+/// Returns the command for a rewind, unless it would give a wrong result, or the cluster cannot make it yet.
 pub(crate) async fn command(
     service: &TaskHubService,
     key: &InstanceKey,
     execution: ExecutionId,
     reason: Option<Bytes>,
-    options: RewindOptions,
+    options: (RewindOptions, Compensations),
 ) -> Result<Command, Status> {
     let router = &service.dependencies.router;
     let command = router.rewind_command(key, execution, reason, options).await;
@@ -79,17 +78,15 @@ pub(crate) async fn command(
                  {}; or purge the sub-orchestration to let it start again",
                 NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
             ),
-            RewindRefusal::NotFound | RewindRefusal::Obstacle(_) | RewindRefusal::ParentHasResult { .. } => not_allowed(key),
+            RewindRefusal::Unsafe(hazard) => format!(
+                "cannot rewind instance '{}': {hazard}. Use the dashboard or the CLI, where `longhaul instance why` prints the commands",
+                key.id
+            ),
+            RewindRefusal::NotFound | RewindRefusal::Obstacle(_) | RewindRefusal::ParentHasResult { .. } => {
+                status::rewind_not_allowed(&key.id)
+            }
         })
     })
-}
-
-/// Returns the error for options that do not fit an instance. The HTTP API replaces it with the reason.
-fn not_allowed(key: &InstanceKey) -> String {
-    format!(
-        "the state of instance '{}' does not allow this rewind",
-        key.id
-    )
 }
 
 /// Returns the step from which the caller wants to rewind.

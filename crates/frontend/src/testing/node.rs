@@ -54,20 +54,29 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a single node.
     pub(crate) async fn start(config: Config) -> Self {
-        Self::start_among(config, None).await
+        Self::start_among(config, None, Arc::new(Noon)).await
+    }
+
+    /// Starts a single node whose partitions have this clock.
+    pub(crate) async fn with_clock(clock: Arc<dyn Clock>) -> Self {
+        Self::start_among(Config::default(), None, clock).await
     }
 
     /// Starts a node that leads all partitions, and a second one that forwards calls to it.
     pub(crate) async fn start_beside(config: Config) -> (Self, Neighbour) {
         let links = MemoryLinks::new();
-        let node = Self::start_among(config.clone(), Some(&links)).await;
+        let node = Self::start_among(config.clone(), Some(&links), Arc::new(Noon)).await;
         let partitions = Partitions::new(setup(NEIGHBOUR));
         let memory = MessageMemory::new(MESSAGE_MEMORY);
         let neighbour = Neighbour(serve(NEIGHBOUR, partitions, Some(&links), config, memory));
         (node, neighbour)
     }
 
-    async fn start_among(config: Config, links: Option<&MemoryLinks>) -> Self {
+    async fn start_among(
+        config: Config,
+        links: Option<&MemoryLinks>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         config.validate().expect("valid");
         let identity = Identity {
             cluster_id: [3; 16],
@@ -86,7 +95,13 @@ impl Node {
             let tables = PartitionTables::open(rows, state, usize::MAX).expect("memory");
             (tables, wal.group(GroupId(group)))
         });
-        let partitions = start_single_node(setup(NODE), replicas.collect());
+        let partitions = start_single_node(
+            Setup {
+                clock,
+                ..setup(NODE)
+            },
+            replicas.collect(),
+        );
         let partitions = partitions.await.expect("starts");
         let memory = MessageMemory::new(MESSAGE_MEMORY);
         Self {

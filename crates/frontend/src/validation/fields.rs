@@ -122,6 +122,7 @@ rows! {
     PENDING = &[RaiseEvent, SignalEntity], "(backlog)", [PENDING_COUNT];
     EVENT_NAME = &[RaiseEvent], "name", [REQUIRED, NAME_LENGTH];
     EVENT_INPUT = &[RaiseEvent], "input", [PAYLOAD_SIZE];
+    EVENT_STATE = &[RaiseEvent], "(state)", [FINISHED];
     TERMINATE_OUTPUT = &[TerminateInstance], "output", [PAYLOAD_SIZE];
     REASON = &[SuspendInstance, ResumeInstance, RewindInstance], "reason", [PAYLOAD_SIZE];
     RESTART_STATE = &[RestartInstance], "(state)", [NOT_ENDED];

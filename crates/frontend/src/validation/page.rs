@@ -33,7 +33,7 @@ Instead, the orchestration, activity or entity operation fails, with the reason 
 `TaskHubSidecarService` and `BackendService`.
 
 If the result of an entity batch is invalid, none of it is stored, and the operations run again one at a time. Only operations
-whose own result is invalid [fail](../develop/entities.md#failures), and they are not retried.
+whose own result is invalid are affected: a [call fails, and a signal is held](../develop/entities.md#failures).
 
 Completing or abandoning a work item with an unknown or stale token returns `OK` and has no effect. The `Complete…` calls in
 `BackendService` return `NOT_FOUND` instead.

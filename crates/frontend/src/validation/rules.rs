@@ -310,6 +310,11 @@ pub(crate) static NOT_FAILED: Rule = rule(
     "not failed",
     "rewinding is not allowed while the orchestration instance is {found}: only a failed one can be rewound",
 );
+pub(crate) static FINISHED: Rule = rule(
+    FailedPrecondition,
+    "completed or terminated",
+    "the event was not raised, because the orchestration instance is {found}: start a new instance, or reopen this one first",
+);
 pub(crate) static LIVE: Rule = rule(
     FailedPrecondition,
     "not ended, and `isOrchestration` is set",

@@ -16,6 +16,7 @@ use longhaul_config::text_file;
 use longhaul_http_client::{HttpClient, Route, Trust};
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_node::findings;
+use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use parking_lot::{Mutex, RwLock};
 use serde::Deserialize;
@@ -140,7 +141,7 @@ impl Issuers {
             let advice = "check the issuer, its settings in auth.issuers, and HTTPS_PROXY";
             Some(findings::finding(
                 Severity::Warning,
-                "issuer-down",
+                FindingKind::IssuerDown,
                 what,
                 advice,
             ))

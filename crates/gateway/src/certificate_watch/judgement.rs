@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use longhaul_http_types::{Phrase, Time, phrase};
-use longhaul_node::findings::finding;
+use longhaul_node::findings::{FindingKind, finding};
 use longhaul_proto::admin::v1::{Finding, Severity};
 
 /// How long before an expiry there is a warning. Tools renew certificates of 90 days when 30 are left.
@@ -104,7 +104,7 @@ impl CertificateFile {
             (
                 next,
                 Severity::Critical,
-                "certificate-expired",
+                FindingKind::CertificateExpired,
                 phrase!("expired at {expiry}", expiry),
             )
         } else if let Some(reason) = &self.unfit {
@@ -112,7 +112,7 @@ impl CertificateFile {
             (
                 own,
                 Severity::Critical,
-                "certificate-unusable",
+                FindingKind::CertificateUnusable,
                 Phrase::from("is rejected: ") + Phrase::quote(reason),
             )
         } else if let Some(early) = early {
@@ -120,12 +120,17 @@ impl CertificateFile {
                 "is not valid before {begin}, by the clock of this machine",
                 begin = time(early.begins)
             );
-            (early, Severity::Critical, "certificate-unusable", problem)
+            (
+                early,
+                Severity::Critical,
+                FindingKind::CertificateUnusable,
+                problem,
+            )
         } else if next.warning_from() <= now {
             (
                 next,
                 Severity::Warning,
-                "certificate-expiring",
+                FindingKind::CertificateExpiring,
                 phrase!("expires at {expiry}", expiry),
             )
         } else {

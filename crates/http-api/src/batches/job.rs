@@ -36,7 +36,7 @@ pub(crate) enum Operation {
     Rewind,
     /// Rewinds from the step with this name. Nodes of earlier releases fail the job, too.
     RewindFrom(String),
-    /// Rewinds with options that need [`longhaul_types::Feature::RewindOptions`].
+    /// Rewinds with any other options.
     RewindWith(Wanted),
     Purge,
     Retry,
@@ -55,7 +55,7 @@ impl Operation {
             BatchAction::Restart if request.new_instance_ids == Some(false) => Self::Restart,
             BatchAction::Restart => Self::Copy,
             BatchAction::Rewind => match Wanted::from(request) {
-                wanted if wanted.needs_feature() => Self::RewindWith(wanted),
+                wanted if wanted.needs_feature() || wanted.only_failed => Self::RewindWith(wanted),
                 wanted => wanted.from.map_or(Self::Rewind, Self::RewindFrom),
             },
             BatchAction::Purge => Self::Purge,
@@ -318,6 +318,7 @@ impl Job {
             call: rewind.call,
             failed_call: rewind.failed_call.then_some(true),
             drop_events: rewind.drop_events.then_some(true),
+            only_failed: rewind.only_failed.then_some(true),
             reopen: rewind.reopen.then_some(true),
             reason: self.reason,
             recursive: self.recursive,

@@ -182,6 +182,7 @@ pub(crate) async fn permit(
     let mut permit = match operation {
         Operation::GiveUp => ActionPermit::no("nothing is held in this instance"),
         Operation::RewindWith(wanted) if wanted.reopen => allowed_actions::of(status).reopen,
+        Operation::Terminate => allowed_actions::of_instance(dashboard, view, status).terminate,
         _ => allowed_actions::in_batch(action, status),
     };
     // Held work can be retried in any status.

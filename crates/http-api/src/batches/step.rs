@@ -1,6 +1,6 @@
 //! One step of a batch job: changes instances for [`STEP_TIME`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -10,6 +10,7 @@ use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{BatchAction, ErrorCode, Time};
 use longhaul_limiter::id_with_tenants;
 use longhaul_partition::Awaited;
+use longhaul_routing::Need;
 use longhaul_types::InstanceId;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
@@ -116,7 +117,9 @@ pub(super) async fn take(
             Err(refusal) => return Err(refusal),
         };
         has_progress = true;
+        let mut spared = spared(dashboard, &key, &job, &lot).await;
         let work = lot.instances.into_iter().map(|(id, view)| {
+            let spared = spared.remove(&id);
             let change = Change {
                 dashboard,
                 hub: &hub.name,
@@ -129,9 +132,10 @@ pub(super) async fn take(
                 id_separators: &job.id_separators,
             };
             async move {
-                let outcome = match view {
-                    Some(view) => change.apply(view).await,
-                    None => Outcome::Skipped("there is no such instance".to_owned()),
+                let outcome = match (view, spared) {
+                    (_, Some(outcome)) => outcome,
+                    (Some(view), None) => change.apply(view).await,
+                    (None, None) => Outcome::Skipped("there is no such instance".to_owned()),
                 };
                 (id, outcome)
             }
@@ -176,6 +180,44 @@ pub(super) async fn take(
         }
     }
     Ok(job)
+}
+
+/// Returns the outcomes for the instances of a lot that a purge by filter must not delete.
+async fn spared(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    job: &Job,
+    lot: &Lot,
+) -> BTreeMap<String, Outcome> {
+    let (Operation::Purge, Some(wanted)) = (&job.operation, &lot.wanted) else {
+        return BTreeMap::new();
+    };
+    let views = Vec::from_iter(lot.instances.iter().filter_map(|(_, view)| view.clone()));
+    let as_of = job.target.as_of();
+    // A parent counts as selected only if its view proves that.
+    let is_provable =
+        wanted.attention.terms.is_empty() && !wanted.conditions.iter().any(|it| it.needs_history());
+    let is_selected = |parent: &InstanceView| {
+        is_provable
+            && wanted.admits_view(parent)
+            && as_of.is_none_or(|it| !selection::has_ended_since(parent, it))
+    };
+    let check = || async { Ok(dashboard.router().needs(&views, &is_selected).await?) };
+    let needs = retry_on(ErrorCode::Unavailable, dashboard, key, check).await;
+    let outcomes = views.iter().enumerate().filter_map(|(index, view)| {
+        let outcome = match &needs {
+            Ok(needs) => {
+                let has_open_tree = job.recursive == Some(true) && view.has_left_work();
+                let need = needs[index]
+                    .clone()
+                    .or(has_open_tree.then_some(Need::Descendants))?;
+                Outcome::Skipped(need.to_string())
+            }
+            Err(refusal) => Outcome::Failed(refusal.message().to_owned()),
+        };
+        Some((view.key.id.as_str().to_owned(), outcome))
+    });
+    outcomes.collect()
 }
 
 /// Returns whether the job is still running. A user may have canceled it.
@@ -387,6 +429,9 @@ impl Change<'_> {
                     .await?;
             }
             Operation::Copy => {
+                if crate::schedule::lookup::is_scheduled_run(dashboard, &view.key).await? {
+                    return Err(crate::schedule::lookup::loses_due_time());
+                }
                 let copy = id_with_tenants(&id, id_separators, &id_of_copy(job.id.as_str(), &id));
                 // The copies themselves may fill the memory for waiting work, until workers catch up.
                 let start = || dashboard.copy(hub, &view.key, copy.clone());

@@ -1,6 +1,6 @@
 //! Lists the exclusions of a filter, with the spellings that the user may have meant instead.
 //!
-//! Values are read literally, so `-tag:region=eu,us` is valid and usually excludes nothing. Only a search can tell.
+//! Values are read literally, so `-tag:region=EU` is valid and usually excludes nothing. Only a search can tell.
 
 use longhaul_engine::InstanceView;
 use longhaul_engine::search::{Condition, Text};
@@ -110,7 +110,7 @@ fn excluded_by(term: &str) -> Option<Condition> {
 }
 
 /// Returns the terms that a word may have been meant as: one for each listed value, with `=` in tags, and in the right case.
-fn respelled(word: &Word, selected: &[InstanceView]) -> Vec<String> {
+pub(super) fn respelled(word: &Word, selected: &[InstanceView]) -> Vec<String> {
     let Some((field, _)) = &word.field else {
         return Vec::new();
     };
@@ -172,12 +172,15 @@ fn negated(field: &str, value: &str, is_prefix: bool) -> String {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Filter {
-        let clock = Clock {
+    fn clock() -> Clock {
+        Clock {
             now: Time::new(0, 0),
             zone: Zone::default(),
-        };
-        Filter::parse(text, &clock).expect(text)
+        }
+    }
+
+    fn parse(text: &str) -> Filter {
+        Filter::parse(text, &clock()).expect(text)
     }
 
     #[test]
@@ -195,7 +198,8 @@ mod tests {
             ("-tag:url=\"http://a\"", ""),
             ("-id:x*", ""),
         ] {
-            let exclusions = parse(typed).exclusions(&[]);
+            let filter = Filter::parse_stored(typed, &clock()).expect(typed);
+            let exclusions = filter.exclusions(&[]);
             let respelled = exclusions[0].respelled.join(" ");
             assert_eq!(respelled, expected, "{typed}");
             assert!(

@@ -1,10 +1,11 @@
 //! Finds the characters that are syntax in another field or product, but would be part of the value here.
 
 use longhaul_http_types::Field;
+use longhaul_types::excerpt;
 
-use super::BadFilter;
 use super::terms::bad;
 use super::words::Word;
+use super::{BadFilter, exclusions};
 
 const STARS: &str = "only IDs, names and the values of tags have a wildcard, and only at their end, as in \
                      name:Order*; put a value that has a * in double quotes";
@@ -42,8 +43,19 @@ pub(super) fn check(field: Field, word: &Word) -> Result<Option<String>, BadFilt
     for value in &word.in_other_quotes {
         check_in_other_quotes(field, word, value, is_list)?;
     }
-    // Scripts for release 0.3 may search for a literal comma or `*`, so these only get a warning. A negated term is still rejected,
-    // because a mistake there selects the instances that it was meant to exclude.
+    // A search may be for a literal comma or `*`, so these only get a warning. A negated term is rejected, because a mistake there
+    // selects the instances that it was meant to exclude.
+    if word.is_negated && !is_list && word.bare.contains(',') {
+        let terms = exclusions::respelled(word, &[]).join(" ");
+        let reason = match terms.is_empty() {
+            true => "this field has no alternatives".to_owned(),
+            false => format!(
+                "this field has no alternatives; did you mean `{}`?",
+                excerpt::of(&terms)
+            ),
+        };
+        return Err(bad(word, &reason, COMMAS));
+    }
     let may_be_literal = !word.is_negated && word.in_other_quotes.is_empty();
     for value in word.bare.split(|it| is_list && it == ',') {
         let value = value.strip_suffix('*').unwrap_or(value);

@@ -35,7 +35,7 @@ fn respelled(word: &Word, clock: &Clock) -> Option<String> {
 }
 
 fn respelled_duration(value: &str) -> Option<String> {
-    let duration = duration::parse_compatibly(value).ok()?.duration;
+    let duration = duration::parse(value).ok()?;
     let printed = humantime::format_duration(duration).to_string();
     let was_refused = humantime::parse_duration(value).is_err();
     was_refused.then(|| printed.replace(' ', ""))

@@ -12,6 +12,8 @@ use crate::render::{self, timestamp};
 
 const HINT: &str = "write ended:yesterday, created>-1h, ended>23:00, created:2026-12-01, created>2026-12-01T10:00 or created>2026-12-01T10:00:00Z";
 
+pub(super) const DURATION_HINT: &str = "write duration>10s, duration<500ms or duration>1h30m";
+
 /// The reader's clock, by which relative times, local times and days are understood.
 #[derive(Clone, Debug)]
 pub(crate) struct Clock {
@@ -73,10 +75,10 @@ pub(super) fn duration(
     operator: Operator,
     clock: &Clock,
 ) -> Result<Parsed, BadFilter> {
-    let hint = "write duration>10s, duration<500ms or duration>1h30m";
-    let duration = duration::parse_compatibly(&word.value)
-        .map(|reading| reading.duration)
-        .map_err(|_| bad(word, "this is not a valid duration", hint))?;
+    // The stored filter of a job of an earlier release may have an ambiguous form, such as `5M`, which it read in this way.
+    let duration = duration::parse(&word.value)
+        .or_else(|_| humantime::parse_duration(&word.value))
+        .map_err(|_| bad(word, "this is not a valid duration", DURATION_HINT))?;
     let longer = Condition::LongerThan {
         duration,
         now: timestamp(clock.now),
@@ -84,7 +86,7 @@ pub(super) fn duration(
     let (condition, relation) = match operator {
         Operator::After => (longer, "longer"),
         Operator::Before => (longer.negated(), "shorter"),
-        Operator::Is => return Err(bad(word, "compare durations with < or >", hint)),
+        Operator::Is => return Err(bad(word, "compare durations with < or >", DURATION_HINT)),
     };
     let label = format!("{relation} than {}", word.value);
     Ok(Parsed::new(Field::Duration, Test::Other(condition), label))

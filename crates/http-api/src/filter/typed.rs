@@ -4,8 +4,7 @@
 //! |---|---|---|
 //! | has one meaning | is rewritten into the plain syntax | `error:'card declined' AND name:Pay` |
 //! | cannot be meant as the plain syntax reads it | is refused | `error:a OR error:b`, `status: failed` |
-//! | may be meant so, and scripts may rely on that | keeps that meaning, with a warning | `input:red,green` |
-//! | selects more than it did in release 0.3 | is rewritten, with a warning | `ended<=yesterday` |
+//! | may be meant so | keeps that meaning in a search, with a warning; is refused in a batch job | `input:red,green` |
 //!
 //! The `text` of each resulting term is in the plain syntax, which no earlier release misreads.
 
@@ -57,6 +56,21 @@ impl Filter {
         Ok(filter)
     }
 
+    /// Parses the filter text of a request that changes the matches. A warning would come too late, so it is an error.
+    ///
+    /// # Errors
+    /// A [`BadFilter`] that names the invalid or ambiguous term, or the limit.
+    pub(crate) fn parse_unambiguous(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
+        let filter = Self::parse(text, clock)?;
+        match filter.terms.iter().find_map(|term| term.warning.as_ref()) {
+            Some(warning) => Err(BadFilter {
+                reason: format!("ambiguous term {warning}"),
+                hint: "a batch job needs a filter that has only one meaning",
+            }),
+            None => Ok(filter),
+        }
+    }
+
     /// Adds a term, unless it cannot mean what it would select. `around` are the words before and after it.
     fn take_checked(
         &mut self,
@@ -84,12 +98,14 @@ impl Filter {
             Field::Status if had_status && leaves_none && !word.is_negated => Some(
                 "no instance has this status and the earlier one; for either, write status:failed,terminated".to_owned(),
             ),
-            Field::Duration => duration::parse_compatibly(&word.value).ok().and_then(|it| it.warning),
+            Field::Duration => {
+                let checked = duration::check_unambiguous(&word.value);
+                checked.map_err(|it| bad(word, &it.to_string(), times::DURATION_HINT))?;
+                None
+            }
             field => literals::check(field, word)?,
         };
-        let warning = of_place
-            .or(of_value)
-            .or_else(|| widening(word, clock).map(str::to_owned));
+        let warning = of_place.or(of_value);
         let as_typed = excerpt::of(&word.as_typed);
         term.warning = warning.map(|it| format!("`{as_typed}`: {it}"));
         Ok(())
@@ -142,25 +158,6 @@ fn rewritten(word: &Word, rest: &mut &[Word], clock: &Clock) -> Option<String> {
     }
     let next_day = times::day_after(&word.value, clock).filter(|_| after_field.starts_with("<="));
     next_day.map(|day| format!("{field}<{day}"))
-}
-
-/// Returns a warning if a term selects more than it did in release 0.3, where a script may have relied on it.
-fn widening(word: &Word, clock: &Clock) -> Option<&'static str> {
-    if word.is_negated {
-        return None;
-    }
-    if word.is_of(&["created", "ended"]) {
-        let is_day = times::day_after(&word.value, clock).is_some();
-        return (is_day && word.as_typed.contains("<=")).then_some(
-            "this includes the day, which release 0.3 left out; write < before the first day to leave out",
-        );
-    }
-    // That release ended the term at a space, and dropped double quotes.
-    let was_found = |value: &String| !value.contains(|it: char| it.is_whitespace() || it == '"');
-    let is_text = word.is_of(&["error", "custom", "input"]);
-    (is_text && word.in_other_quotes.iter().any(was_found)).then_some(
-        r#"the quotes are not searched for, as they were in release 0.3; write "text" to search without them, or "'text'" to search with them"#,
-    )
 }
 
 /// Checks that a field has a value. Returns a warning if it has none, but a meaning.

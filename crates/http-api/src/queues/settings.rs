@@ -209,7 +209,7 @@ mod tests {
             (json!({"concurency": 1}), "unknown field `concurency`"),
             (json!({"priority": 6}), "1 (highest) to 5 (lowest)"),
             (json!({"timeout": "30"}), "such as 30s"),
-            (json!({"timeout": "5M"}), "such as 5m"),
+            (json!({"timeout": "5M"}), "write 5m for minutes"),
             (json!({"timeout": "0s"}), "between 100ms and"),
             (json!({"rate": 100}), "for a rate"),
             (json!({"timeout": 30}), r#"field: Some("timeout")"#),

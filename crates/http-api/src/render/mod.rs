@@ -4,6 +4,8 @@ mod failure;
 mod payload;
 mod rows;
 
+use std::collections::BTreeMap;
+
 use longhaul_dispatch::WorkKind as Kind;
 use longhaul_engine::Status as Stored;
 use longhaul_http_types::{LateEvents, Status, Time, WorkKind};
@@ -17,9 +19,12 @@ pub(crate) fn time(at: Timestamp) -> Time {
     Time::new(at.seconds, at.nanos)
 }
 
-/// Returns the counts of late events; `None` if there are no events.
-pub(crate) fn late_events(kept: u64, dropped: u64) -> Option<LateEvents> {
-    (kept + dropped > 0).then_some(LateEvents { kept, dropped })
+/// Returns the late events of an instance; `None` if there are none.
+pub(crate) fn late_events(kept: u64, names: &BTreeMap<String, u64>) -> Option<LateEvents> {
+    (kept > 0).then(|| LateEvents {
+        kept,
+        names: names.clone(),
+    })
 }
 
 pub(crate) fn timestamp(time: Time) -> Timestamp {

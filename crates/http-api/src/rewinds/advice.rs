@@ -63,6 +63,7 @@ pub(crate) enum Plain {
 
 /// A rewind, and when to choose it.
 pub(super) struct Choice {
+    /// `None` if only the failed steps run again.
     from: Option<FromStep>,
     text: Phrase,
 }
@@ -113,7 +114,10 @@ impl Situation {
         let has_gone_on = |it: &Parent| {
             matches!(
                 it.call.state,
-                ParentCallState::Awaited | ParentCallState::Retrying | ParentCallState::Handled
+                ParentCallState::Awaited
+                    | ParentCallState::Retrying
+                    | ParentCallState::Handled
+                    | ParentCallState::Recovered
             )
         };
         Ok(Self {
@@ -242,6 +246,7 @@ impl Situation {
             failed_call: failed
                 .is_some_and(|it| from == Some(it.as_start()))
                 .then_some(true),
+            only_failed: (failed.is_some() && from.is_none()).then_some(true),
             from: from.map(|it| it.name),
             reopen: self.reopen.then_some(true),
             text: text.plain(),
@@ -265,6 +270,12 @@ fn leave_to(hub: &str, parent: &Parent) -> Phrase {
         ParentCallState::Retrying => phrase!(
             "let {id} retry the sub-orchestration, because a rewind would run it twice. To retry now, run `longhaul instance retry {id} \
              --force --hub {hub}`",
+            id,
+            hub = hub_name
+        ),
+        ParentCallState::Recovered => phrase!(
+            "repair {id} instead, because it handled this failure and failed later in another step. To see how, run `longhaul \
+             instance why {id} --hub {hub}`",
             id,
             hub = hub_name
         ),
@@ -418,7 +429,10 @@ impl Decision {
     }
 
     fn offer(&self, hub: &str, choice: &Choice, reopen: bool) -> Phrase {
-        let command = words::command(hub, &self.instance, choice.from.as_ref(), reopen);
+        let command = match &choice.from {
+            Some(from) => words::command(hub, &self.instance, Some(from), reopen),
+            None => words::command_for_failed(hub, &self.instance, reopen),
+        };
         phrase!(". {text} with {command}", text = choice.text, command)
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
-    BatchRewindWarning, BatchRewinds, BatchRewoundStep, ErrorCode, Phrase, RewindPlan,
+    BatchRewindWarning, BatchRewinds, BatchRewoundStep, ErrorCode, LateEvents, Phrase, RewindPlan,
     RewindWarning, RewoundKind, RewoundOutcome,
 };
 
@@ -81,21 +81,21 @@ impl Combined {
                 ) =>
             {
                 self.rewinds.checked += 1;
-                return self.warn(
-                    id,
-                    warning(
-                        "skipped",
-                        Phrase::from("It will be skipped: ")
-                            + Phrase::quote(
-                                refusal.message().rsplit("\": ").next().unwrap_or_default(),
-                            ),
-                    ),
-                );
+                let why = refusal.message().rsplit("\": ").next().unwrap_or_default();
+                return self.skip(id, why);
             }
             // The instance does not count as checked.
             Err(_) => return,
         };
         self.rewinds.checked += 1;
+        if self.rewinds.choices.is_empty() {
+            self.rewinds
+                .choices
+                .extend(plan.choices.into_iter().filter(|it| it.instance_id == id));
+        }
+        if let Some(why) = &plan.rejection {
+            return self.skip(id, why);
+        }
         let activities = plan
             .activities
             .into_iter()
@@ -113,14 +113,16 @@ impl Combined {
             *count += 1;
             *succeeded += u64::from(outcome == Some(RewoundOutcome::Succeeded));
         }
-        if self.rewinds.choices.is_empty() {
-            self.rewinds
-                .choices
-                .extend(plan.choices.into_iter().filter(|it| it.instance_id == id));
-        }
+        let events = [self.rewinds.late_events.take(), plan.late_events];
+        self.rewinds.late_events = LateEvents::sum(events.into_iter().flatten());
         for warning in plan.warnings {
             self.warn(id, warning);
         }
+    }
+
+    fn skip(&mut self, id: &str, why: &str) {
+        let text = Phrase::from("It will be skipped: ") + Phrase::quote(why);
+        self.warn(id, warning("skipped", text));
     }
 
     fn warn(&mut self, id: &str, warning: RewindWarning) {

@@ -3,6 +3,7 @@
 
 pub(crate) mod advice;
 pub(crate) mod batch;
+mod events;
 mod plan;
 mod refusals;
 #[cfg(test)]
@@ -16,9 +17,11 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, FromStep, RewindOptions, StepOutcome};
 use longhaul_http_types::{BatchRequest, ErrorCode, ReasonRequest, RewindPlan};
 use longhaul_proto::sidecar::RewindInstanceRequest;
+use longhaul_routing::{Compensations, RewindPreview, RewindRefusal};
 use longhaul_types::{ExecutionId, Feature, excerpt};
 use serde::{Deserialize, Serialize};
 
+use self::events::Events;
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, to_hub};
 
@@ -29,6 +32,8 @@ pub(crate) struct Wanted {
     pub(crate) call: Option<u32>,
     pub(crate) failed_call: bool,
     pub(crate) drop_events: bool,
+    #[serde(default)]
+    pub(crate) only_failed: bool,
     pub(crate) reopen: bool,
 }
 
@@ -39,6 +44,7 @@ impl From<&ReasonRequest> for Wanted {
             call: request.call,
             failed_call: request.failed_call == Some(true),
             drop_events: request.drop_events == Some(true),
+            only_failed: request.only_failed == Some(true),
             reopen: request.reopen == Some(true),
         }
     }
@@ -51,6 +57,7 @@ impl From<&BatchRequest> for Wanted {
             call: request.call,
             failed_call: request.failed_call == Some(true),
             drop_events: request.drop_events == Some(true),
+            only_failed: request.only_failed == Some(true),
             reopen: request.reopen == Some(true),
         }
     }
@@ -64,6 +71,7 @@ impl Wanted {
             ("call", self.call.is_some()),
             ("failedCall", self.failed_call),
             ("dropEvents", self.drop_events),
+            ("onlyFailed", self.only_failed),
             ("reopen", self.reopen),
         ];
         all.into_iter()
@@ -72,7 +80,15 @@ impl Wanted {
 
     /// Returns whether it needs [`Feature::RewindOptions`].
     pub(crate) fn needs_feature(&self) -> bool {
-        self.fields().any(|it| it != "from")
+        self.fields()
+            .any(|it| !["from", "onlyFailed"].contains(&it))
+    }
+
+    fn compensations(&self) -> Compensations {
+        match self.only_failed {
+            true => Compensations::RuledOut,
+            false => Compensations::Possible,
+        }
     }
 
     /// Rejects all options, for a request with another action.
@@ -91,6 +107,9 @@ impl Wanted {
         if self.needs_feature() {
             dashboard.router().require(Feature::RewindOptions)?;
         }
+        if self.drop_events && self.from.is_none() {
+            dashboard.router().require(Feature::AcknowledgedEvents)?;
+        }
         Ok(())
     }
 
@@ -98,10 +117,15 @@ impl Wanted {
         if let Some(field) = self
             .fields()
             .next()
-            .filter(|it| !["from", "reopen"].contains(it))
+            .filter(|it| ["call", "failedCall"].contains(it))
         {
             let refusal = Refusal::invalid(format!("{field} requires from")).about(field);
             return Err(refusal.hint("set from to the name of the step"));
+        }
+        if self.only_failed && self.from.is_some() {
+            return Err(
+                Refusal::invalid("from and onlyFailed cannot be combined").about("onlyFailed")
+            );
         }
         match (self.call, self.failed_call) {
             (Some(0), _) => Err(Refusal::invalid("calls are numbered from 1").about("call")),
@@ -126,6 +150,8 @@ impl Wanted {
             }),
             reopen: self.reopen,
             if_execution: None,
+            drop_kept_events: self.drop_events
+                && (self.from.is_none() || dashboard.router().has(Feature::AcknowledgedEvents)),
         };
         if let Some(from) = options.from.as_mut().filter(|_| self.failed_call)
             && let Some((view, subject)) = dashboard.router().rewind_subject(key).await?
@@ -166,19 +192,42 @@ pub(crate) async fn rewind(
         },
     )?;
     request.extensions_mut().insert(options.clone());
+    request.extensions_mut().insert(wanted.compensations());
     let Err(status) = dashboard.calls().rewind_instance(request).await else {
         return Ok(());
     };
-    // The service knows neither the command line nor the history, so a plan explains its refusals better.
-    if status.code() == tonic::Code::FailedPrecondition
-        && let Ok(Err(refusal)) = dashboard
-            .router()
-            .preview_rewind(key, &options, dashboard.timestamp())
-            .await
-    {
-        return Err(refusals::explain(dashboard, (hub, key), &options, refusal).await);
+    if status.code() != tonic::Code::FailedPrecondition {
+        return Err(status.into());
     }
-    Err(status.into())
+    // The service cannot spell out commands, so a plan explains its refusals better.
+    let scope = (&options, wanted.compensations());
+    let preview = dashboard
+        .router()
+        .preview_rewind(key, scope, dashboard.timestamp());
+    let refusal = match preview.await {
+        Ok(Err(refusal)) => refusal,
+        Ok(Ok(RewindPreview {
+            hazard: Some(hazard),
+            ..
+        })) => RewindRefusal::Unsafe(Box::new(hazard)),
+        _ => return Err(status.into()),
+    };
+    Err(refusals::explain(dashboard, (hub, key), &options, refusal).await)
+}
+
+/// Returns the late events that a rewind would deliver and drop; none if it would be rejected.
+pub(crate) async fn events(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    wanted: &Wanted,
+) -> Result<Events, Refusal> {
+    let _permit = dashboard.budget().take().await?;
+    let options = wanted.resolve(dashboard, key).await?;
+    let router = dashboard.router();
+    let scope = (&options, wanted.compensations());
+    let preview = router.preview_rewind(key, scope, dashboard.timestamp());
+    let preview = preview.await?.ok();
+    Ok(preview.map_or_else(Events::default, |it| Events::of(&it, &options)))
 }
 
 /// Returns the plan of a rewind. The caller must hold a permit for reading histories.
@@ -190,7 +239,11 @@ pub(crate) async fn plan(
     let options = wanted.resolve(dashboard, key).await?;
     let router = dashboard.router();
     let preview = match router
-        .preview_rewind(key, &options, dashboard.timestamp())
+        .preview_rewind(
+            key,
+            (&options, wanted.compensations()),
+            dashboard.timestamp(),
+        )
         .await?
     {
         Ok(preview) => preview,

@@ -8,11 +8,11 @@ use longhaul_http_types::{
     RewoundOutcome, Time,
 };
 use longhaul_routing::{Descendant, RewindPreview};
-use longhaul_types::InstanceId;
+use longhaul_types::{Feature, InstanceId, NeedsUpgrade};
 
 use super::advice::Situation;
+use super::events::Events;
 use super::{warnings, words};
-use crate::render;
 
 /// Maximum length of each list in a plan.
 const LISTED_MAX: usize = 500;
@@ -47,6 +47,7 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
         subject,
         plan,
         descendants,
+        ..
     } = facts.preview;
     let is_activity = |it: &Repeat| it.kind == WorkKind::Activity;
     let activities = facts.repeats().filter(|(_, it)| is_activity(it));
@@ -73,12 +74,6 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
     let steps = rewind::steps(&subject.events);
     let mut calls = words::count_calls(&steps);
     calls.truncate(LISTED_MAX);
-    let late = subject.late_events;
-    let (kept_events, dropped_events) = if plan.drops_late_events {
-        (0, 0)
-    } else {
-        (late.kept, late.dropped)
-    };
     let advice = facts
         .situation
         .advice(facts.hub, facts.id)
@@ -100,16 +95,23 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
             .collect(),
         unchecked: if_any(descendants.unchecked),
         failed_ancestor: facts.situation.failed_ancestor.as_ref().map(text),
-        late_events: render::late_events(
-            kept_events + descendants.kept_events,
-            dropped_events + descendants.dropped_events,
-        ),
+        late_events: Events::of(facts.preview, facts.options).delivered,
         execution_id: Some(execution.as_str().to_owned()),
+        rejection: rejection(facts.preview),
         warnings: warnings::of(facts),
         advice: advice.as_ref().map(Phrase::plain),
         advice_parts: advice.unwrap_or_default(),
         choices: facts.situation.choices(facts.id),
     }
+}
+
+fn rejection(preview: &RewindPreview) -> Option<String> {
+    if let Some(hazard) = &preview.hazard {
+        return Some(hazard.to_string());
+    }
+    let mut fates = preview.descendants.found.iter().map(|it| it.fate);
+    let needs_upgrade = fates.any(|it| it == ChildFate::StartsAgain(Restart::NeedsUpgrade));
+    needs_upgrade.then(|| NeedsUpgrade(Feature::RewindKeepsCompletedChildren).to_string())
 }
 
 fn text(id: &InstanceId) -> String {

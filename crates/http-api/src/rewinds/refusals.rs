@@ -3,9 +3,10 @@
 use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
 use longhaul_http_types::{ErrorCode, Phrase, phrase};
-use longhaul_routing::RewindRefusal;
+use longhaul_routing::{Compensations, RewindRefusal};
 use longhaul_types::{Feature, InstanceId, NeedsUpgrade, excerpt};
 
+use super::advice::Situation;
 use super::words;
 use crate::allowed_actions;
 use crate::refusal::Refusal;
@@ -35,7 +36,11 @@ pub(super) async fn explain(
         };
         match dashboard
             .router()
-            .preview_rewind(&parent, &reopen, dashboard.timestamp())
+            .preview_rewind(
+                &parent,
+                (&reopen, Compensations::Possible),
+                dashboard.timestamp(),
+            )
             .await
         {
             Ok(Err(above @ RewindRefusal::ParentHasResult { .. })) => refusal = above,
@@ -49,7 +54,17 @@ pub(super) async fn explain(
     {
         steps = rewind::steps(&subject.events);
     }
-    describe((hub, &key.id), options, refusal, &steps)
+    let mut advice = None;
+    if let RewindRefusal::Unsafe(_) = refusal
+        && let Ok(situation) = Situation::read(dashboard.router(), key).await
+    {
+        advice = situation.advice(hub, &key.id);
+    }
+    let refusal = describe((hub, &key.id), options, refusal, &steps);
+    match advice {
+        Some(advice) => refusal.hint(advice),
+        None => refusal,
+    }
 }
 
 /// Does the same as [`explain`], except that an unknown step is an invalid parameter of a plan.
@@ -95,6 +110,7 @@ pub(super) fn describe(
         RewindRefusal::ChildNeedsUpgrade(_) => {
             return NeedsUpgrade(Feature::RewindKeepsCompletedChildren).into();
         }
+        RewindRefusal::Unsafe(hazard) => return refuse(&hazard.to_string()),
         RewindRefusal::ParentHasResult {
             parent,
             status,

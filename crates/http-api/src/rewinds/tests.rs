@@ -115,7 +115,7 @@ fn actions_of_the_failing_turn_need_a_choice_only_if_they_can_have_undone_a_step
     for (names, expected) in [
         (
             "Reserve Charge! Release",
-            &["rewind a", "rewind a --from Reserve"][..],
+            &["rewind a --only-failed", "rewind a --from Reserve"][..],
         ),
         ("Charge! Release", &[]),
     ] {
@@ -200,6 +200,7 @@ fn a_sub_orchestration_is_left_to_a_parent_that_has_not_failed_with_it() {
             "retry parent --force",
         ),
         (Status::Running, ParentCallState::Handled, "why parent"),
+        (Status::Failed, ParentCallState::Recovered, "why parent"),
         (
             Status::Completed,
             ParentCallState::Handled,
@@ -259,7 +260,14 @@ fn options_that_need_a_step_or_contradict_each_other_are_rejected() {
                 drop_events: true,
                 ..Wanted::default()
             },
-            Some("dropEvents requires from"),
+            None,
+        ),
+        (
+            Wanted {
+                only_failed: true,
+                ..from()
+            },
+            Some("from and onlyFailed cannot be combined"),
         ),
         (
             Wanted {

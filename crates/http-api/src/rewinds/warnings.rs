@@ -7,6 +7,7 @@ use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, Res
 use longhaul_http_types::{Phrase, RewindWarning, phrase};
 
 use super::advice::{Decision, Plain};
+use super::events::Events;
 use super::plan::Facts;
 use super::words;
 
@@ -22,13 +23,12 @@ pub(super) fn of(facts: &Facts<'_>) -> Vec<RewindWarning> {
         ),
         ("blocked", blocked(facts)),
         ("repeats", repeats(facts)),
-        ("restarts", restarts(facts)),
+        (RewindWarning::RESTARTS, restarts(facts)),
         ("reopens", reopens(facts)),
         ("may-repeat", may_repeat(facts)),
         ("last-turn", last_turn(facts)),
         ("overdue-timers", overdue_timers(facts)),
         ("dropped-events", dropped_events(facts)),
-        ("lost-events", lost_events(facts)),
     ];
     let found = all
         .into_iter()
@@ -259,8 +259,8 @@ fn last_turn(facts: &Facts<'_>) -> Option<Phrase> {
         .filter(|it| it.condition == Condition::IfReachedLater);
     kept.clone().next()?;
     Some(phrase!(
-        "Steps that were started just as the instance failed stay in effect, and run again only if the code calls them after the \
-         failed step, as a finally block would: {names}.",
+        "Steps that were started just as the instance ended stay in effect, and run again only if the code calls them after \
+         another step, as a finally block would: {names}.",
         names = words::names(kept.map(|it| &*it.name))
     ))
 }
@@ -280,9 +280,10 @@ fn overdue_timers(facts: &Facts<'_>) -> Option<Phrase> {
 
 fn dropped_events(facts: &Facts<'_>) -> Option<Phrase> {
     let plan = &facts.preview.plan;
-    let late = facts.preview.subject.late_events.kept;
-    let late = (plan.drops_late_events && late > 0)
-        .then(|| phrase!("{late} late event{s}", late, s = (late > 1).then_some("s")));
+    let late = Events::of(facts.preview, facts.options).dropped;
+    let late = late.map(|it| it.kept);
+    let late =
+        late.map(|late| phrase!("{late} late event{s}", late, s = (late > 1).then_some("s")));
     let named = (!plan.dropped_events.is_empty())
         .then(|| words::names(plan.dropped_events.iter().map(|it| &**it)));
     let events = Phrase::join(named.into_iter().chain(late), ", and ");
@@ -292,9 +293,4 @@ fn dropped_events(facts: &Facts<'_>) -> Option<Phrase> {
             events
         )
     })
-}
-
-fn lost_events(facts: &Facts<'_>) -> Option<Phrase> {
-    let text = "External events that were unprocessed when the instance finished, or were sent since, are lost. Send them again if needed.";
-    facts.preview.plan.has_lost_events.then(|| text.into())
 }

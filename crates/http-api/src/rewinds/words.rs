@@ -35,6 +35,16 @@ pub(super) fn command(hub: &str, id: &InstanceId, from: Option<&FromStep>, reope
     )
 }
 
+/// Returns the command for a rewind that runs only the failed steps again, although the code went on after the failure.
+pub(super) fn command_for_failed(hub: &str, id: &InstanceId, reopen: bool) -> Phrase {
+    phrase!(
+        "`longhaul instance rewind {id}{reopen} --only-failed --hub {hub}`",
+        id = Phrase::name(id),
+        reopen = reopen.then_some(" --reopen"),
+        hub = Phrase::name(hub),
+    )
+}
+
 /// Names a step, as in `activity Pay (call 4)`.
 pub(super) fn step(step: &Step) -> Phrase {
     let call = step.call.get();

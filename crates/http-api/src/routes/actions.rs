@@ -3,10 +3,11 @@
 
 use axum::extract::{Path, State};
 use longhaul_dispatch::NextMismatch;
+use longhaul_engine::history::event::event_raised;
 use longhaul_engine::{InstanceKey, LateEvents};
 use longhaul_http_types::{
     ActionPermit, Actions, ErrorCode, InstanceRef, PurgeRequest, Purged, RaiseEventRequest,
-    ReasonRequest, RestartRequest, Retried, RetryRequest, Status, TerminateRequest,
+    ReasonRequest, RestartRequest, Retried, RetryRequest, Rewound, Status, TerminateRequest,
 };
 use longhaul_types::{ExecutionId, Feature};
 
@@ -35,7 +36,11 @@ async fn permitted(
     let (hub, key) = key(dashboard, hub, id)?;
     let view = view(dashboard, &hub, &key).await?;
     let status = allowed_actions::read_status(dashboard, &view).await?;
-    check(&of(allowed_actions::of(status)), verb, id)?;
+    check(
+        &of(allowed_actions::of_instance(dashboard, &view, status)),
+        verb,
+        id,
+    )?;
     Ok((hub, key))
 }
 
@@ -78,10 +83,8 @@ pub(super) async fn raise_event(
     let (hub, key) = key(&dashboard, &hub, &id)?;
     let status = render::status(view(&dashboard, &hub, &key).await?.status);
     let has_failed = status == Status::Failed;
-    let is_late = has_failed && event.keep_for_rewind == Some(true);
-    let before = if is_late {
-        dashboard.router().require(Feature::LateEvents)?;
-        late_events(&dashboard, &key).await?
+    if has_failed && event.keep_for_rewind == Some(true) {
+        check_room_during_upgrade(&dashboard, &key, &event).await?;
     } else {
         let refusal = check(
             &allowed_actions::of(status).raise_event,
@@ -94,32 +97,41 @@ pub(super) async fn raise_event(
             ),
             false => refusal,
         })?;
-        LateEvents::default()
-    };
+    }
     let input = input(event.input, event.input_text)?;
     dashboard
-        .raise_event(&hub.name, id.clone(), event.name, input)
+        .raise_event(&hub.name, id, event.name, input)
         .await?;
-    // The event may be stored, so a failed read must not make the caller send it again.
-    if is_late
-        && let Ok(after) = late_events(&dashboard, &key).await
-        && after.kept == before.kept
-        && after.dropped > before.dropped
-    {
-        let message = format!(
-            "cannot keep the event for instance {id:?}: a failed instance keeps at most {} events or {} MiB",
-            LateEvents::COUNT_MAX,
-            LateEvents::BYTES_MAX >> 20
-        );
-        return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
-            .hint("rewind the instance, and then send the event again"));
-    }
     done(&key)
 }
 
-async fn late_events(dashboard: &Dashboard, key: &InstanceKey) -> Result<LateEvents, Refusal> {
-    let inspection = dashboard.router().client(key).inspect(key).await?;
-    Ok(inspection.map(|it| it.late_events).unwrap_or_default())
+/// Rejects an event that a failed instance would drop, as long as the partitions do not reject it themselves.
+async fn check_room_during_upgrade(
+    dashboard: &Dashboard,
+    key: &InstanceKey,
+    event: &RaiseEventRequest,
+) -> Result<(), Refusal> {
+    let router = dashboard.router();
+    if router.has(Feature::AcknowledgedEvents) {
+        return Ok(());
+    }
+    router.require(Feature::LateEvents)?;
+    let data = input(event.input.clone(), event.input_text.clone())?;
+    let data = data.as_deref().map(str::as_bytes);
+    let bytes = event_raised(dashboard.timestamp(), &event.name, data).len();
+    let inspection = router.client(key).inspect(key).await?;
+    if inspection.is_none_or(|it| it.late_events.dropped == 0 && it.late_events.has_room_for(bytes))
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "cannot keep the event for instance {:?}: a failed instance accepts at most {} events or {} MiB",
+        key.id.as_str(),
+        LateEvents::COUNT_MAX,
+        LateEvents::BYTES_MAX >> 20
+    );
+    Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+        .hint("rewind the instance, and then send the event again"))
 }
 
 /// Suspends an instance until it is resumed.
@@ -153,7 +165,7 @@ pub(super) async fn resume(
     done(&key)
 }
 
-/// Terminates an instance.
+/// Terminates an instance. For a finished instance, stops the activities and sub-orchestrations that it has left.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/terminate", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = TerminateRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -181,7 +193,11 @@ pub(super) async fn restart(
 ) -> Answer<InstanceRef> {
     let (hub, key) = permitted(&dashboard, &hub, &id, "restart", |it| it.restart).await?;
     let id = key.id.as_str().to_owned();
-    let with_new_id = how.new_instance_id.unwrap_or(true);
+    let is_scheduled = crate::schedule::lookup::is_scheduled_run(&dashboard, &key).await?;
+    let with_new_id = how.new_instance_id.unwrap_or(!is_scheduled);
+    if with_new_id && is_scheduled {
+        return Err(crate::schedule::lookup::loses_due_time().about("newInstanceId"));
+    }
     let instance_id = dashboard.restart(&hub.name, id, with_new_id, trace).await?;
     answer(InstanceRef { instance_id })
 }
@@ -190,12 +206,12 @@ pub(super) async fn restart(
 /// completed or terminated instance.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewind", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
-    responses((status = 200, body = InstanceRef)))]
+    responses((status = 200, body = Rewound)))]
 pub(super) async fn rewind(
     State(dashboard): State<Dashboard>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<ReasonRequest>,
-) -> Answer<InstanceRef> {
+) -> Answer<Rewound> {
     let wanted = Wanted::from(&how);
     wanted.check(&dashboard)?;
     // With `reopen`, the rewind itself explains what is wrong with the status.
@@ -208,6 +224,7 @@ pub(super) async fn rewind(
     };
     let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", permit).await?;
     let execution = how.execution_id.map(ExecutionId::new);
+    let events = rewinds::events(&dashboard, &key, &wanted).await?;
     rewinds::rewind(
         &dashboard,
         (&hub.name, &key),
@@ -216,7 +233,11 @@ pub(super) async fn rewind(
         how.reason,
     )
     .await?;
-    done(&key)
+    answer(Rewound {
+        instance_id: key.id.as_str().to_owned(),
+        delivered_events: events.delivered,
+        dropped_events: events.dropped,
+    })
 }
 
 /// Retries immediately: skips the delay of steps waiting for their next attempt, and offers parked

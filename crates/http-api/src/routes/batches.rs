@@ -94,7 +94,12 @@ pub(super) async fn create(
     {
         let filter = selection::filter(q, *root, zone, *before)?;
         let (router, terms) = (dashboard.router(), &mut plan.terms);
-        unmatched::check(router, (hub.id, &filter), &matches, Report::All, terms).await;
+        let misspelled =
+            unmatched::check(router, (hub.id, &filter), &matches, Report::All, terms).await;
+        if let Some(reason) = misspelled.filter(|_| request.dry_run != Some(true)) {
+            let hint = "correct or remove the term";
+            return Err(Refusal::invalid(reason).about("q").hint(hint));
+        }
     }
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
         (status, Json(value.expect("API types are serializable")))
@@ -154,14 +159,10 @@ pub(super) async fn create(
         .start_instance(to_hub(HUB, start)?)
         .await?;
     let id = InstanceId::trusted(started.into_inner().instance_id);
-    // Older clients do not show filter warnings. Their text is not logged, because it can quote a payload.
-    if plan.terms.iter().any(|term| term.warning.is_some()) {
-        tracing::warn!(hub = %hub.name, job = %id, "batch job started with an ambiguous filter; to see why, pass the original filter to `longhaul instance list` with a current CLI");
-    }
     let mut batch = read(&dashboard, &hub, client, id).await?.1;
     // A job stores no warnings, because they are for the caller that creates it.
     for (term, typed) in batch.terms.iter_mut().flatten().zip(plan.terms) {
-        (term.warning, term.unmatched) = (typed.warning, typed.unmatched);
+        term.unmatched = typed.unmatched;
     }
     Ok(respond(StatusCode::ACCEPTED, serde_json::to_value(batch)))
 }
@@ -199,7 +200,7 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
                 now: as_of,
                 zone: orchestrations::zone(request.zone.as_deref())?,
             };
-            let filter = Filter::parse(q.as_deref().unwrap_or_default(), &clock)?;
+            let filter = Filter::parse_unambiguous(q.as_deref().unwrap_or_default(), &clock)?;
             let target = Target::Found {
                 q: filter.stored(&clock)?,
                 root: request.root.unwrap_or(false),

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use longhaul_engine::search::{Direction, InstanceSearch};
+use longhaul_engine::query::{Span, StatusSet};
+use longhaul_engine::search::{Direction, InstanceSearch, Order};
 use longhaul_http_types::{
     Confirmation, Hub, HubChange, HubCreation, HubList, Name, Names, OnCodeMismatch, Phrase,
     Retention, RetentionAge, Status, StatusCounts, phrase,
@@ -19,7 +20,7 @@ use crate::json::Body;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::search::search;
+use crate::search::{COUNTED_MAX, search, visit};
 use crate::state::Dashboard;
 
 /// Number of newest instances from which names are collected.
@@ -75,6 +76,14 @@ pub(super) async fn change(
     let found = name_of(&hub.name)?;
     let settings = serde_json::to_string(&change).unwrap_or_default();
     crate::audit::notes().object("change", format!("task hub {found}: {settings}"));
+    match &change.confirm {
+        Some(confirmed) => confirm(&hub.name, Some(confirmed.as_str()))?,
+        None if change.retention.is_some() => {
+            let ages = dashboard.hubs().retention_after(&found, &change)?;
+            check_deletes_nothing(&dashboard, (hub.id, &found), ages).await?;
+        }
+        None => {}
+    }
     dashboard.hubs().change(found.clone(), &change).await?;
     if change.on_code_mismatch.is_some() {
         let choice = dashboard.hubs().settings(&found).on_code_mismatch;
@@ -87,6 +96,48 @@ pub(super) async fn change(
         }
     }
     get(State(dashboard), caller, Path(name)).await
+}
+
+/// Rejects retention periods that would immediately delete instances which the present ones keep.
+async fn check_deletes_nothing(
+    dashboard: &Dashboard,
+    (hub, name): (HubId, &HubName),
+    ages: RetentionAges,
+) -> Result<(), Refusal> {
+    let (present, now) = (dashboard.hubs().retention(hub), dashboard.timestamp());
+    let (mut count, mut is_complete) = (0_u64, true);
+    let _permit = dashboard.budget().take().await?;
+    for status in StatusSet::ALL.terminal().iter() {
+        let is_shorter = |age: &_| present.age(status).is_none_or(|it| *age < it);
+        let Some(age) = ages.age(status).filter(is_shorter) else {
+            continue;
+        };
+        let expired = InstanceSearch {
+            statuses: [status].into_iter().collect(),
+            ended: Span {
+                from: None,
+                to: Some(now - age),
+            },
+            order: Order::Ended,
+            ..InstanceSearch::all_of(hub)
+        };
+        let rest = visit(dashboard.router(), &expired, COUNTED_MAX, |_| count += 1).await?;
+        is_complete &= rest.is_none();
+    }
+    if count == 0 && is_complete {
+        return Ok(());
+    }
+    let at_least = if is_complete { "" } else { "at least " };
+    let plural = if count == 1 { "" } else { "s" };
+    let message = format!(
+        "the shorter retention period immediately deletes {at_least}{count} finished instance{plural} of task hub {name}"
+    );
+    let hint = phrase!(
+        "send \"confirm\": \"{hub}\" to apply it",
+        hub = Phrase::name(name)
+    );
+    let refusal = Refusal::new(longhaul_http_types::ErrorCode::FailedPrecondition, message);
+    Err(refusal.about("confirm").hint(hint))
 }
 
 /// Creates a task hub.

@@ -94,9 +94,11 @@ pub(super) async fn get(
         Some(render::time(ended + age))
     });
     let status = allowed_actions::status(&view, inspection.as_ref());
-    let mut actions = allowed_actions::of(status);
+    let mut actions = allowed_actions::of_instance(&dashboard, &view, status);
     caller.restrict(&mut actions, &hub.name);
-    let late = inspection.as_ref().map(|it| it.late_events);
+    let late_events = inspection
+        .as_ref()
+        .and_then(|it| render::late_events(it.late_events.kept, &it.leftovers.event_names));
     let recorded_rewinds = inspection
         .as_ref()
         .and_then(|it| Some(it.rewinds.as_ref()?.count));
@@ -118,7 +120,7 @@ pub(super) async fn get(
         partition: client.id().0,
         history_events,
         recorded_rewinds,
-        late_events: late.and_then(|it| render::late_events(it.kept, it.dropped)),
+        late_events,
         skips_time: dashboard
             .router()
             .partitions()
@@ -159,16 +161,19 @@ async fn summary(
 
 async fn ancestors(dashboard: &Dashboard, view: &InstanceView) -> Vec<Ancestor> {
     let mut ancestors = Vec::new();
-    let mut next = view.parent.clone();
-    while let Some(id) = next.take().filter(|_| ancestors.len() < ANCESTORS_MAX) {
+    let mut next = Some(view.clone());
+    while let Some(child) = next.take().filter(|_| ancestors.len() < ANCESTORS_MAX)
+        && let Some(id) = child.parent.clone()
+    {
         let key = InstanceKey::new(view.key.hub, id);
         let parent = dashboard.look_up(&key).await.ok().flatten();
+        let parent = parent.filter(|it| child.may_be_child_of(it));
         ancestors.push(Ancestor {
             instance_id: key.id.as_str().to_owned(),
             name: parent.as_ref().map(|parent| parent.name.to_string()),
             status: parent.as_ref().map(|parent| render::status(parent.status)),
         });
-        next = parent.and_then(|parent| parent.parent);
+        next = parent;
     }
     ancestors.reverse();
     ancestors
@@ -383,10 +388,12 @@ pub(super) async fn children(
         .next()
         .map(|_| cursor::seal(&(from + limit).to_string()));
     let rows = page.into_iter().map(|(task_id, created)| {
-        let dashboard = &dashboard;
+        let (dashboard, parent) = (&dashboard, &key.id);
         let key = InstanceKey::new(hub.id, InstanceId::trusted(created.instance_id.as_str()));
         async move {
             let view = dashboard.look_up(&key).await.ok().flatten();
+            // The ID may belong to another parent's child by now.
+            let view = view.filter(|it| it.parent.as_ref() == Some(parent));
             let view = view.as_ref().map(render::row);
             ChildRow {
                 instance_id: created.instance_id,

@@ -149,6 +149,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(schedules::list, schedules::create))
         .routes(routes!(schedules::get, schedules::update))
         .routes(routes!(schedules::run))
+        .routes(routes!(schedules::backfill))
         .routes(routes!(schedules::preview))
         .routes(routes!(schedules::pause))
         .routes(routes!(schedules::resume))

@@ -5,6 +5,7 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderName, StatusCode, header};
 use longhaul_auth::Right;
 use longhaul_engine::InstanceKey;
+use longhaul_engine::query::StatusSet;
 use longhaul_engine::search::{Direction, Order};
 use longhaul_http_types::{
     ErrorCode, InstanceRef, JsonText, Orchestration, Orchestrations, StartRequest, StatusCounts,
@@ -224,13 +225,14 @@ pub(super) async fn start(
     trace: CallerTrace,
     Body(start): Body<StartRequest>,
 ) -> Result<(StatusCode, [(HeaderName, String); 1], Json<InstanceRef>), Refusal> {
+    let replaceable = replaceable(&start)?;
     if start.replace == Some(true) {
         caller.need(Right::Manage, &hub)?;
     }
     let input = input(start.input, start.input_text)?;
-    // All statuses: an existing instance with the same id is always replaced.
-    let any = OrchestrationIdReusePolicy {
-        replaceable_status: (0..=7).collect(),
+    let reuse = OrchestrationIdReusePolicy {
+        replaceable_status: replaceable.iter().map(|it| it.to_wire()).collect(),
+        ..OrchestrationIdReusePolicy::default()
     };
     let request = CreateInstanceRequest {
         instance_id: start.instance_id.unwrap_or_default(),
@@ -238,7 +240,7 @@ pub(super) async fn start(
         version: start.version,
         input,
         scheduled_start_timestamp: start.scheduled_start.map(render::to_wire),
-        orchestration_id_reuse_policy: start.replace.unwrap_or(false).then_some(any),
+        orchestration_id_reuse_policy: Some(reuse),
         tags: start.tags.unwrap_or_default(),
         parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
@@ -248,17 +250,30 @@ pub(super) async fn start(
         .start_instance(to_hub(&hub, request)?)
         .await;
     let started = started.map_err(|status| {
-        let refusal = Refusal::from(status);
-        match refusal.code() {
-            ErrorCode::AlreadyExists => refusal
-                .hint("to replace the running instance, use --replace, or send \"replace\": true"),
-            _ => refusal,
-        }
+        Refusal::of_start(
+            status,
+            "to run it again, use --replace-finished or send \"replaceFinished\": true; to replace a running instance too, \
+             use --replace or send \"replace\": true",
+        )
     })?;
     let instance_id = started.into_inner().instance_id;
     let location = instance::path(&hub, &instance_id);
     let started = Json(InstanceRef { instance_id });
     Ok((StatusCode::CREATED, [(header::LOCATION, location)], started))
+}
+
+/// Returns the statuses in which an existing instance is replaced.
+fn replaceable(start: &StartRequest) -> Result<StatusSet, Refusal> {
+    match (start.replace, start.replace_finished) {
+        (Some(true), Some(true)) => Err(Refusal::invalid(
+            "replace and replaceFinished cannot be combined",
+        )
+        .about("replace")
+        .hint("send replaceFinished to keep a running instance, or replace to replace it too")),
+        (Some(true), _) => Ok(StatusSet::ALL),
+        (_, Some(true)) => Ok(StatusSet::ALL.terminal()),
+        _ => Ok(StatusSet::NONE),
+    }
 }
 
 /// Returns the input of a request, which is either any JSON value or text that is passed on unchanged.

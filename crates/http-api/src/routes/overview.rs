@@ -182,6 +182,7 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
                 admin::Severity::Note | admin::Severity::Unspecified => Severity::Note,
             },
             kind: finding.kind,
+            affects_availability: finding.affects_availability,
             what: finding.what,
             what_parts: Phrase::received(&finding.what_parts),
             advice: finding.advice,

@@ -66,8 +66,10 @@ pub(super) struct PlanParameters {
     call: Option<u32>,
     /// With `from`: whether to start from the last call that failed.
     failed_call: Option<bool>,
-    /// With `from`: whether to remove the external events that arrived after that step.
+    /// Whether to drop the late events and, with `from`, the external events that arrived after that step.
     drop_events: Option<bool>,
+    /// Whether to run only the failed steps again even if the code went on after the failure.
+    only_failed: Option<bool>,
     /// Whether a completed or terminated instance can be rewound.
     reopen: Option<bool>,
 }
@@ -86,6 +88,7 @@ pub(super) async fn rewind_plan(
         call: parameters.call,
         failed_call: parameters.failed_call == Some(true),
         drop_events: parameters.drop_events == Some(true),
+        only_failed: parameters.only_failed == Some(true),
         reopen: parameters.reopen == Some(true),
     };
     wanted.check(&dashboard)?;

@@ -6,9 +6,10 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use longhaul_cron::Settings;
+use longhaul_cron::{Settings, check_unambiguous};
 use longhaul_http_types::{
-    CronPreview, ErrorCode, InstanceRef, Page, Schedule, ScheduleChange, ScheduleRequest, Time,
+    BackfillRequest, Backfilled, CronPreview, ErrorCode, InstanceRef, Page, Schedule,
+    ScheduleChange, ScheduleOverlap, ScheduleRequest, Time,
 };
 use longhaul_proto::sidecar::{CreateInstanceRequest, SignalEntityRequest};
 use longhaul_types::Feature;
@@ -34,6 +35,9 @@ const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 500;
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const PREVIEW_MAX: usize = 100;
+
+const SKIPS_FOR_NOW: &str = "the schedule skips overlapping runs, because the cluster cannot queue them before its upgrade to 0.6 \
+                             has finished; after the upgrade, set the overlap policy to queue";
 
 type Accepted = Result<Response, Refusal>;
 
@@ -134,6 +138,7 @@ pub(super) async fn preview(
     }));
     let now = dashboard.timestamp().into();
     let expression = settings.validate(now)?;
+    check_unambiguous(&settings.cron)?;
     let count = parameters
         .count
         .unwrap_or(schedule::UPCOMING)
@@ -156,9 +161,12 @@ pub(super) async fn create(
     State(dashboard): State<Dashboard>,
     Path(hub): Path<String>,
     Query(parameters): Query<ChangeParameters>,
-    Body(request): Body<ScheduleRequest>,
+    Body(mut request): Body<ScheduleRequest>,
 ) -> Accepted {
     let hub = dashboard.hub(&hub)?;
+    if request.cron.is_some() && dashboard.router().has(Feature::ScheduleQueues) {
+        request.overlap.get_or_insert(ScheduleOverlap::Queue);
+    }
     let (kind, id) = validation::creation(&request, dashboard.now())?;
     audit::notes().instance("create", id);
     if kind == Kind::Cron {
@@ -263,6 +271,20 @@ pub(super) async fn run(
     answer(InstanceRef { instance_id })
 }
 
+/// Runs the past due times of a cron schedule in a range, with the schedule's current settings. Leaves out due times whose
+/// instances exist. The runs start in order, one at a time unless the schedule allows overlaps.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/backfill", tag = "entities",
+    params(("hub" = String, Path), ("id" = String, Path)), request_body = BackfillRequest,
+    responses((status = 200, body = Backfilled)))]
+pub(super) async fn backfill(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+    Body(request): Body<BackfillRequest>,
+) -> Answer<Backfilled> {
+    let hub = dashboard.hub(&hub)?;
+    answer(schedule::backfill::queue(&dashboard, &hub, &id, &request).await?)
+}
+
 /// Returns the request for the run that the schedule would start itself.
 async fn start_request(
     dashboard: &Dashboard,
@@ -348,6 +370,7 @@ async fn change(
         Change::Pause => allowed_actions::check(&actions.pause)?,
         Change::Resume => allowed_actions::check(&actions.resume)?,
         Change::Delete => allowed_actions::check(&actions.delete)?,
+        Change::Backfill(_) => {}
     }
     send(dashboard, &hub, entity, change, parameters).await
 }
@@ -362,7 +385,8 @@ fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result
     }
     match (entity.kind, entity.stored.as_ref().map(|it| &it.state)) {
         (_, Some(schedules::State::Cron(it))) => validation::cron(request, &it.settings, now),
-        (Kind::Cron, _) => Ok(()),
+        // The schedule is being created, so it has to check the other settings itself.
+        (Kind::Cron, _) => Ok(request.cron.as_deref().map_or(Ok(()), check_unambiguous)?),
         // Queued changes may replace the stored start and end, so the worker has to compare them.
         (Kind::Interval, _) => {
             let present = interval(entity).filter(|_| entity.queued().changes.is_empty());
@@ -385,8 +409,15 @@ async fn send(
         (Kind::Cron, _) => {
             if let Some(settings) = change.settings() {
                 check_limits(dashboard, hub, settings)?;
+                if settings.overlap == Some(ScheduleOverlap::Queue) {
+                    dashboard.router().require(Feature::ScheduleQueues)?;
+                }
             }
-            change.for_cron()
+            let lacks_default = matches!(change, Change::Create(it) if it.overlap.is_none());
+            Operation {
+                warning: lacks_default.then_some(SKIPS_FOR_NOW),
+                ..change.for_cron()
+            }
         }
         // All SDKs use the same name for this operation.
         (Kind::Interval, Change::Delete) => change.for_sdk(Sdk::Dotnet, None)?,

@@ -3,7 +3,8 @@
 use longhaul_engine::InstanceKey;
 use longhaul_http_types::{ErrorCode, Schedule};
 use longhaul_partition::Recorded;
-use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Stored, duplicate_id};
+use longhaul_types::InstanceId;
+use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Runs, Stored, duplicate_id};
 
 use super::queued::Queued;
 use crate::refusal::Refusal;
@@ -90,6 +91,26 @@ pub(crate) async fn target(
         .ok_or_else(|| not_found(hub, name))
 }
 
+/// Returns whether an instance is the run for a due time of an existing cron schedule.
+pub(crate) async fn is_scheduled_run(
+    dashboard: &Dashboard,
+    run: &InstanceKey,
+) -> Result<bool, Refusal> {
+    let Some(schedule) = longhaul_cron::schedule_of_due_run(run.id.as_str()) else {
+        return Ok(false);
+    };
+    let key = InstanceKey::new(run.hub, Kind::Cron.entity_id(schedule));
+    let entity = dashboard.router().client(&key).entity(&key, false).await?;
+    Ok(entity.is_some())
+}
+
+/// Returns the rejection of a restart that would give a scheduled run a new ID.
+pub(crate) fn loses_due_time() -> Refusal {
+    let message =
+        "it is a run of a cron schedule, and would lose its due time with a new instance ID";
+    Refusal::new(ErrorCode::FailedPrecondition, message).hint("restart it under the same ID")
+}
+
 pub(crate) fn not_found(hub: &Hub, name: &str) -> Refusal {
     let message = format!("there is no schedule {name} in task hub {}", hub.name);
     Refusal::not_found(message).about("id")
@@ -120,12 +141,20 @@ pub(crate) async fn describe(
         next_due: it.scheduled_start,
         failures: &it.failures,
     });
-    let run = match check.needed_run() {
-        Some(id) => dashboard.look_up(&InstanceKey::new(hub.id, id)).await?,
-        None => None,
+    let read = |id: Option<InstanceId>| async move {
+        match id {
+            Some(id) => dashboard.look_up(&InstanceKey::new(hub.id, id)).await,
+            None => Ok(None),
+        }
+    };
+    let needed = check.needed_runs();
+    let runs = Runs {
+        blocker: read(needed.blocker).await?,
+        // An unavailable partition must not hide a healthy schedule.
+        sample: read(needed.sample).await.unwrap_or_default(),
     };
     Ok(Schedule {
-        problems: check.problems(mailbox, run.as_ref()),
+        problems: check.problems(mailbox, &runs),
         ..super::shown(stored, &Queued::of(record))
     })
 }

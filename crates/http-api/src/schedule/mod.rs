@@ -1,5 +1,6 @@
 //! Cron schedules and interval schedules. Both are entities, and are changed by signals.
 
+pub(crate) mod backfill;
 pub(crate) mod listing;
 pub(crate) mod lookup;
 pub(crate) mod operations;
@@ -109,10 +110,12 @@ fn of_cron(cron: &longhaul_cron::Schedule, common: Schedule) -> Schedule {
             overlap: match settings.overlap {
                 Overlap::Skip => ScheduleOverlap::Skip,
                 Overlap::Allow => ScheduleOverlap::Allow,
+                Overlap::Queue => ScheduleOverlap::Queue,
             },
             catch_up_seconds: settings.catch_up_seconds.into(),
             upcoming: upcoming.iter().copied().map(time).collect(),
             upcoming_local: upcoming.iter().filter_map(local).collect(),
+            queued: cron.queued().count() as u64,
             skipped: cron.skipped,
             missed: cron.missed,
             gaps: cron.gaps.iter().map(gap).collect(),
@@ -128,19 +131,17 @@ fn of_cron(cron: &longhaul_cron::Schedule, common: Schedule) -> Schedule {
 }
 
 fn gap(gap: &Gap) -> ScheduleGap {
-    let (kind, reason) = match &gap.reason {
-        GapReason::Overlap(run) => (
-            ScheduleProblemKind::RunsSkipped,
-            format!("{run} was still in progress"),
-        ),
-        GapReason::Paused => (
-            ScheduleProblemKind::RunsSkipped,
-            "the schedule was paused".to_owned(),
-        ),
-        GapReason::Outage => (
-            ScheduleProblemKind::RunsMissed,
-            "the server was unavailable".to_owned(),
-        ),
+    let reason = match &gap.reason {
+        GapReason::Overlap(run) => format!("{run} was still in progress"),
+        GapReason::Paused => "the schedule was paused".to_owned(),
+        GapReason::Outage => "the server was unavailable".to_owned(),
+        GapReason::Expired => "the wait exceeded the catch-up window".to_owned(),
+        GapReason::QueueFull => "the queue was full".to_owned(),
+        GapReason::Discarded => "the overlap policy was set to skip".to_owned(),
+    };
+    let kind = match gap.reason.is_missed() {
+        true => ScheduleProblemKind::RunsMissed,
+        false => ScheduleProblemKind::RunsSkipped,
     };
     ScheduleGap {
         first: time(gap.from),

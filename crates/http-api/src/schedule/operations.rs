@@ -1,6 +1,6 @@
 //! The entity operations that change a schedule. For an interval schedule, their names and inputs depend on the SDK.
 
-use longhaul_cron::{Changes, Overlap, Request, Second};
+use longhaul_cron::{Backfill, Changes, Overlap, Request, Second, abbreviate_names};
 use longhaul_http_types::{ScheduleOverlap, ScheduleRequest, ScheduleSetting, Time};
 use longhaul_work_reports::schedules::{Interval, LocalTime, Sdk};
 use serde::de::IgnoredAny;
@@ -17,6 +17,8 @@ pub(crate) enum Change<'a> {
     Pause,
     Resume,
     Delete,
+    /// Only for cron schedules.
+    Backfill(&'a Backfill),
 }
 
 /// The entity operation for a change.
@@ -35,7 +37,7 @@ impl<'a> Change<'a> {
     pub(crate) fn settings(self) -> Option<&'a ScheduleRequest> {
         match self {
             Self::Create(settings) | Self::Update(settings) => Some(settings),
-            Self::Pause | Self::Resume | Self::Delete => None,
+            Self::Pause | Self::Resume | Self::Delete | Self::Backfill(_) => None,
         }
     }
 
@@ -46,6 +48,7 @@ impl<'a> Change<'a> {
             Self::Pause => Request::Pause,
             Self::Resume => Request::Resume,
             Self::Delete => Request::Delete,
+            Self::Backfill(backfill) => Request::Backfill(backfill.clone()),
         };
         request.into()
     }
@@ -62,6 +65,7 @@ impl<'a> Change<'a> {
             Self::Pause => ["pause_schedule", "PauseSchedule"],
             Self::Resume => ["resume_schedule", "ResumeSchedule"],
             Self::Delete => ["delete", "delete"],
+            Self::Backfill(_) => return Err(super::backfill::needs_cron()),
         };
         let options = self.settings().map(|it| match sdk {
             Sdk::Python => python_options(it, present),
@@ -104,25 +108,30 @@ pub(crate) fn cron_changes(request: &ScheduleRequest) -> Changes {
     };
     let text =
         |given: &Option<String>, setting| given.clone().or(clears(setting).then(String::new));
-    let rounded_up = |(seconds, nanos)| Second(seconds + i64::from(nanos > 0));
     Changes {
-        cron: request.cron.clone(),
+        cron: request.cron.as_deref().map(abbreviate_names),
         time_zone: request.time_zone.clone(),
         orchestration: request.orchestration.clone(),
         input: text(&request.input_text, ScheduleSetting::Input),
         version: text(&request.version, ScheduleSetting::Version),
         tags: request.tags.clone(),
-        start_at: request.start_at.map(|it| rounded_up(it.parts())),
+        start_at: request.start_at.map(rounded_up),
         end_at: request.end_at.map(|it| Second(it.parts().0)),
         clear_start: clears(ScheduleSetting::StartAt),
         clear_end: clears(ScheduleSetting::EndAt),
         overlap: request.overlap.map(|it| match it {
             ScheduleOverlap::Skip => Overlap::Skip,
             ScheduleOverlap::Allow => Overlap::Allow,
+            ScheduleOverlap::Queue => Overlap::Queue,
         }),
         // The conversion saturates.
         catch_up_seconds: request.catch_up_seconds.map(|it| it as u32),
     }
+}
+
+pub(super) fn rounded_up(time: Time) -> Second {
+    let (seconds, nanos) = time.parts();
+    Second(seconds + i64::from(nanos > 0))
 }
 
 /// Returns the input that a run gets for the input that an interval schedule stores.

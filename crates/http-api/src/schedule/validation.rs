@@ -1,6 +1,6 @@
 //! Checks the settings of a schedule before they are queued, so that the caller learns of a mistake immediately.
 
-use longhaul_cron::{Invalid, Settings};
+use longhaul_cron::{Invalid, Settings, check_unambiguous};
 use longhaul_http_types::{ScheduleRequest, ScheduleSetting, Time};
 use longhaul_types::InstanceId;
 use longhaul_work_reports::schedules::{Interval, Kind, SCHEDULE_ID_CHARS_MAX, manual_run_id};
@@ -108,7 +108,7 @@ fn common(request: &ScheduleRequest, kind: Kind) -> Result<(), Refusal> {
                     "orchestrationInstanceId",
                     request.orchestration_instance_id.is_some(),
                     "a fixed instance ID",
-                    "leave it out; a cron schedule skips overlapping runs by default",
+                    "leave it out; the runs of a cron schedule do not overlap by default",
                 ),
                 (
                     "startImmediatelyIfLate",
@@ -186,6 +186,11 @@ pub(crate) fn cron(
         return refuse("clear", "a setting cannot be both set and removed");
     }
     let settings = present.clone().with(cron_changes(request));
+    // A stored expression keeps its meaning.
+    if request.cron.is_some() {
+        settings.expression()?;
+        check_unambiguous(&settings.cron)?;
+    }
     settings.validate(render::timestamp(now).into())?;
     Ok(())
 }
@@ -317,6 +322,11 @@ mod tests {
                 "does not support a fixed",
             ),
             (&cron, json!({ "cron": "0 0 30 2 *" }), "no future date"),
+            (
+                &cron,
+                json!({ "cron": "0 0 9 1-7 * Monday" }),
+                "0 0 9 1-7 * +Mon",
+            ),
             (
                 &cron,
                 json!({ "timeZone": "Berlin" }),

@@ -3,7 +3,7 @@
 use longhaul_dispatch::MismatchHold;
 use longhaul_engine::attention::{Flag, Reason as Flagged};
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
-use longhaul_engine::history::failure::innermost;
+use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, innermost};
 use longhaul_http_types::{self as http, Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_partition::Awaited;
 use longhaul_types::{InstanceId, Status, WorkKind};
@@ -24,17 +24,18 @@ impl Facts<'_> {
         } = &hold.error;
         let (mismatch, cause) = match kind {
             MismatchKind::Nondeterminism => (
-                http::MismatchKind::Nondeterminism,
+                Some(http::MismatchKind::Nondeterminism),
                 "the deployed code does not match its history",
             ),
             MismatchKind::FailedReplay => (
-                http::MismatchKind::FailedReplay,
+                Some(http::MismatchKind::FailedReplay),
                 "the deployed code threw an exception while replaying its history",
             ),
             MismatchKind::NotRegistered => (
-                http::MismatchKind::NotRegistered,
+                Some(http::MismatchKind::NotRegistered),
                 "the deployed code has not registered it",
             ),
+            MismatchKind::Signal => (None, "the next signal cannot be applied"),
         };
         let error = match (&**error_type, &**message) {
             ("", text) | (text, "") => text.to_owned(),
@@ -51,8 +52,8 @@ impl Facts<'_> {
             severity: Concern::Attention,
             since: Some(render::time(hold.since)),
             error: Some(error),
-            mismatch: Some(mismatch),
-            ..reason(ReasonKind::Held, text).with_advice(self.advice_for_hold(*kind, name))
+            mismatch,
+            ..reason(ReasonKind::Held, text).with_advice(self.advice_for_hold(&hold.error, name))
         }
     }
 
@@ -66,9 +67,10 @@ impl Facts<'_> {
         [ending].into_iter().chain(held).collect()
     }
 
-    fn advice_for_hold(&self, kind: MismatchKind, name: &str) -> Phrase {
+    fn advice_for_hold(&self, error: &CodeMismatch, name: &str) -> Phrase {
         let (id, hub) = (Phrase::name(self.id), Phrase::name(self.hub));
-        let repair = match kind {
+        let repair = match error.kind {
+            MismatchKind::Signal => return self.advice_for_signal(&error.error_type),
             MismatchKind::NotRegistered => phrase!(
                 "roll back the deployment or start a worker that has registered {name}, and the work continues",
                 name = Phrase::name(name)
@@ -106,6 +108,28 @@ impl Facts<'_> {
             ),
         };
         phrase!("{repair}; to give up, {give_up}", repair, give_up)
+    }
+
+    fn advice_for_signal(&self, error_type: &str) -> Phrase {
+        let (id, hub) = (Phrase::name(self.id), Phrase::name(self.hub));
+        let repair = match error_type {
+            PAYLOAD_TOO_LARGE => phrase!(
+                "raise the limit with `longhaul hub set {hub} --payload-limit SIZE`, and the entity continues",
+                hub
+            ),
+            _ => phrase!(
+                "fix the error, then run `longhaul entity retry {id} --hub {hub}`",
+                id,
+                hub
+            ),
+        };
+        phrase!(
+            "{repair}; until then, it rejects new signals from clients; to give up, \
+             `longhaul entity retry {id} --no-hold --hub {hub}` drops the held signal",
+            repair,
+            id,
+            hub
+        )
     }
 
     /// Makes the reasons lead to the hold for which the list shows the instance.

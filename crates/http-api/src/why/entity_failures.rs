@@ -91,7 +91,7 @@ impl Facts<'_> {
 
     fn near_limit(&self, size: StateSize) -> Reason {
         let text = phrase!(
-            "Its state uses {percent}% of the limit of {limit} bytes. An operation that exceeds the limit fails.",
+            "Its state uses {percent}% of the limit of {limit} bytes. A call that exceeds the limit fails, and a signal is held.",
             percent = size.percent(),
             limit = size.limit,
         );

@@ -21,7 +21,7 @@ use longhaul_types::{HubId, InstanceId, excerpt};
 use prost::Message;
 
 use super::limits::holders::{KnownHolders, instances_in, wanted};
-use super::{Call, Facts, clock, explain, reason};
+use super::{Call, Facts, clock, explain, left_work, reason};
 use crate::history;
 use crate::queues::{self, QueueFacts};
 use crate::refusal::Refusal;
@@ -54,6 +54,9 @@ pub(crate) async fn instance(
 ) -> Result<Why, Refusal> {
     let mut why = with_causes(dashboard, hub, id.clone()).await?;
     let key = InstanceKey::new(hub.id, id);
+    if !key.id.is_entity() {
+        left_work::add(&mut why, dashboard, &hub.name, &key).await;
+    }
     let partitions = dashboard.router().partitions();
     if partitions.time_skipping().is_some()
         && let Ok(Some(view)) = dashboard.look_up(&key).await

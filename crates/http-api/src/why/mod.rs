@@ -13,6 +13,7 @@ mod code_mismatch;
 mod entity_failures;
 mod free_slots;
 mod gather;
+mod left_work;
 mod limits;
 mod non_determinism;
 mod steps;

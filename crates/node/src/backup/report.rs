@@ -13,7 +13,7 @@ use longhaul_types::{Feature, NeedsUpgrade};
 use metrics::{counter, gauge};
 
 use super::{ContinuousBackup, Shared};
-use crate::findings::finding;
+use crate::findings::{FindingKind, finding};
 
 const SAFE: &str = "longhaul_backup_safe_timestamp_seconds";
 const BROKEN: &str = "longhaul_backup_broken";
@@ -89,7 +89,7 @@ fn damage(shared: &Shared) -> Vec<Finding> {
         );
         found.push(finding(
             Severity::Critical,
-            "backup-diverged",
+            FindingKind::BackupDiverged,
             phrase!("nothing is uploaded, because {url} has another history of this cluster, from entry {index} of partition {partition} on", url, index, partition),
             "a disk was rolled back, or a copy of the cluster runs; restore from the bucket to get that history back, or give all nodes another backup.url to keep this one",
         ));
@@ -100,7 +100,7 @@ fn damage(shared: &Shared) -> Vec<Finding> {
         let damage = Phrase::quote(damage);
         found.push(finding(
             Severity::Warning,
-            "backup-damaged",
+            FindingKind::BackupDamaged,
             phrase!("the backup in {url} is damaged: {damage}", url, damage),
             "the nodes upload new bases automatically; find out what deletes or changes objects, such as a lifecycle rule",
         ));
@@ -125,7 +125,7 @@ fn unreadable_uploads(shared: &Shared) -> Option<Finding> {
     let (reader, url) = (Phrase::name(&shared.node_name), Phrase::name(&shared.url));
     Some(finding(
         Severity::Warning,
-        "backup-not-shared",
+        FindingKind::BackupNotShared,
         phrase!(
             "{reader} cannot read the uploads of {nodes} at {url}: {damage}",
             reader,
@@ -143,7 +143,7 @@ fn past_gap(shared: &Shared) -> Option<Finding> {
     let [from, to] = shared.stored.lock().as_ref()?.last_gap?.map(Phrase::value);
     Some(finding(
         Severity::Note,
-        "backup-had-gap",
+        FindingKind::BackupHadGap,
         phrase!(
             "the times between {from} and {to} cannot be restored",
             from,
@@ -220,7 +220,7 @@ impl ContinuousBackup {
             let advice = "keep taking on-demand backups until then";
             return vec![finding(
                 Severity::Note,
-                "backup-waits-for-upgrade",
+                FindingKind::BackupWaitsForUpgrade,
                 what,
                 advice,
             )];
@@ -230,7 +230,7 @@ impl ContinuousBackup {
         if let Some(error) = shared.forbidden_deletion.lock().as_ref().map(Phrase::quote) {
             found.push(finding(
                 Severity::Note,
-                "backup-not-expiring",
+                FindingKind::BackupNotExpiring,
                 phrase!("{url} forbids deleting objects that are older than backup.keep: {error}", url, error),
                 "if that is intended, raise backup.keep to the bucket's retention, or let a lifecycle rule delete \
                  them; see https://github.com/longhaul/longhaul/blob/main/docs/operate/buckets.md",
@@ -240,14 +240,14 @@ impl ContinuousBackup {
             |kind, what, advice| found.push(finding(Severity::Warning, kind, what, advice));
         if let Some(error) = failure(shared).map(Phrase::quote) {
             warn(
-                "backup-failing",
+                FindingKind::BackupFailing,
                 phrase!("requests to {url} fail: {error}", url, error),
                 "check the object store, backup.credentials and backup.options; the cluster keeps running, and uploads later",
             );
         }
         if shared.owes_promotion.load(Ordering::Relaxed) {
             warn(
-                "promotion-unrecorded",
+                FindingKind::PromotionUnrecorded,
                 phrase!(
                     "promoted.json is not in {url} yet, so the old cluster would accept changes if it came back",
                     url
@@ -269,14 +269,14 @@ impl ContinuousBackup {
             };
             let advice = "fix any other backup problems first; if there are none, wait for the bases, and check the \
                           speed of the store and the network";
-            warn("backup-behind", what, advice);
+            warn(FindingKind::BackupBehind, what, advice);
         }
         let gaps = shared.progress.lock();
         let gaps = gaps.values().filter(|it| it.is_in_gap());
         if let Some(from) = gaps.map(|it| Millis(it.mark.gap_from_ms)).min() {
             let from = Phrase::value(from);
             warn(
-                "backup-gap",
+                FindingKind::BackupGap,
                 phrase!(
                     "the backup has a gap: times after {from} cannot be restored",
                     from
@@ -289,7 +289,7 @@ impl ContinuousBackup {
         if held > max / 2 {
             let max = Phrase::value(ByteCount::mib(max >> 20));
             warn(
-                "backup-log-held",
+                FindingKind::BackupLogHeld,
                 phrase!(
                     "the log that waits for the bucket takes more than half of its {max}",
                     max

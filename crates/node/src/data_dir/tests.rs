@@ -122,7 +122,7 @@ fn other_formats_are_refused() {
     let dir = new_dir();
     let new_format = r#"{"format": 7, "cluster_id": 5, "node": {"id": 1}}"#;
     fs::write(dir.path().join("identity.json"), new_format).expect("written");
-    check_refused(&dir, &["format 7", "formats 2 to 5", "identity.json"]);
+    check_refused(&dir, &["format 7", "formats 2 to 6", "identity.json"]);
 }
 
 #[test]

@@ -5,8 +5,12 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use longhaul_engine::InstanceView;
+use longhaul_partition::{IsSelected, Keeper};
+use longhaul_routing::Router;
 use longhaul_types::{HubId, RetentionPolicy};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use super::HubRegistry;
 use crate::storage_health::StorageHealth;
@@ -14,6 +18,51 @@ use crate::storage_health::StorageHealth;
 /// Pause between two passes. Short, so that instances with an age of zero are purged soon. A pass that finds nothing is
 /// cheap: it reads at most one index entry per final status and partition, and asks no other node.
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Purges the expired instances of a task hub in the partitions that this node leads. Returns how many were deleted.
+pub(crate) async fn purge(
+    (hubs, router): (&HubRegistry, &Router),
+    hub: HubId,
+    policy: &RetentionPolicy,
+) -> Result<u64, String> {
+    let keeper = ConfirmingKeeper {
+        hubs,
+        router,
+        policy,
+        is_confirmed: OnceCell::new(),
+    };
+    let purged = router.partitions().purge_aged(hub, policy, &keeper).await;
+    match keeper.is_confirmed.get() {
+        Some(false) => Err("the meta group has not confirmed the retention settings".to_owned()),
+        _ => purged.map_err(|error| error.to_string()),
+    }
+}
+
+/// Spares all instances unless the policy is current. It asks the meta group only once an instance has expired.
+struct ConfirmingKeeper<'a> {
+    hubs: &'a HubRegistry,
+    router: &'a Router,
+    policy: &'a RetentionPolicy,
+    is_confirmed: OnceCell<bool>,
+}
+
+impl Keeper for ConfirmingKeeper<'_> {
+    fn needed<'a>(
+        &'a self,
+        views: &'a [InstanceView],
+        is_selected: IsSelected<'a>,
+    ) -> BoxFuture<'a, Vec<bool>> {
+        let confirm = move || async move {
+            self.hubs.confirm_retention().await && *self.hubs.retention().borrow() == *self.policy
+        };
+        Box::pin(async move {
+            match *self.is_confirmed.get_or_init(confirm).await {
+                true => self.router.needed(views, is_selected).await,
+                false => vec![true; views.len()],
+            }
+        })
+    }
+}
 
 /// Calls `purge` for every task hub in each pass, with the current policy. Never returns.
 pub(crate) async fn run<P, E>(

@@ -68,13 +68,13 @@ impl Decisions for Decided {
 
 /// A registry over this catalog, with the default retention.
 pub fn follow(decided: &Arc<Decided>, creation: Creation) -> HubRegistry {
-    follow_with(decided, creation, Config::server().retention)
+    follow_with(decided, creation, &Config::server().retention)
 }
 
 pub(crate) fn follow_with(
     decided: &Arc<Decided>,
     creation: Creation,
-    retention: Retention,
+    retention: &Retention,
 ) -> HubRegistry {
     HubRegistry::follow(decided.clone(), creation, retention)
 }

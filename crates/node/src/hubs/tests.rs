@@ -209,7 +209,7 @@ async fn doomed_hubs_count_until_they_are_removed() {
 async fn retention_follows_changes_of_the_hubs() {
     let mut settings = Config::server().retention;
     settings.hubs = HubAges::parse("audit=never").expect("valid");
-    let hubs = follow_with(&Decided::new(), Creation::Explicit, settings);
+    let hubs = follow_with(&Decided::new(), Creation::Explicit, &settings);
     let mut retention = hubs.retention();
     let month = Some(Duration::from_secs(30 * 86_400));
     let first = hubs.create(&name("Audit")).await.expect("created");

@@ -5,7 +5,7 @@ use longhaul_partition::Partitions;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use longhaul_types::{Feature, FeatureLevel};
 
-use crate::findings::finding;
+use crate::findings::{FindingKind, finding};
 
 const WARNING_PERCENT: usize = 80;
 
@@ -47,7 +47,12 @@ fn judge(used: usize, max: usize, level: FeatureLevel) -> Option<Finding> {
         UPGRADE_ADVICE
     };
     // Never critical, because `cluster wait` would then stop the restarts that give the nodes more memory.
-    Some(finding(Severity::Warning, "waiting-memory", what, advice))
+    Some(finding(
+        Severity::Warning,
+        FindingKind::WaitingMemory,
+        what,
+        advice,
+    ))
 }
 
 #[cfg(test)]

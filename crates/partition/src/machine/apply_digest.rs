@@ -7,7 +7,7 @@
 use longhaul_dispatch::CommandTarget;
 use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::{Effect, Outcome, Reply, TableFault, Tables};
+use longhaul_engine::{Effect, EventObstacle, Outcome, Reply, TableFault, Tables};
 use longhaul_types::Timestamp;
 
 /// Must be increased when the same entries get another digest than before.
@@ -86,6 +86,11 @@ fn reply_numbers(reply: &Reply) -> [u64; 3] {
         Reply::Purged { count, live } => [9, u64::from(*count), u64::from(*live)],
         Reply::Received { through } => [10, *through, 0],
         Reply::Moved => [11, 0, 0],
+        Reply::NotRaised(obstacle) => match *obstacle {
+            EventObstacle::Ended(status) => [20, 1, status as u64],
+            EventObstacle::OtherExecution => [20, 2, 0],
+            EventObstacle::Full => [20, 3, 0],
+        },
         Reply::NotRewound(obstacle) => match *obstacle {
             Obstacle::NotFailed(status) => [12, 1, status as u64],
             Obstacle::Open(status) => [12, 2, status as u64],

@@ -355,8 +355,9 @@ async fn commands_that_change_nothing_are_accepted_for_a_full_instance() {
         let reply = partition.propose(command).await;
         assert_eq!(reply.expect("committed"), Reply::Done);
     }
+    let ended = longhaul_engine::effects::EventObstacle::Ended(longhaul_engine::Status::Terminated);
     let cases = [
-        (raised("ended"), Reply::Done),
+        (raised("ended"), Reply::NotRaised(ended)),
         (raised("missing"), Reply::NotFound),
         // A client repeats a call because the first response was lost.
         (signalled("@e@full", "a", None), Reply::Done),

@@ -23,14 +23,15 @@ impl InboxLimit {
     /// Checks whether `command` fits, and if so counts it as a part of `entry`.
     ///
     /// # Errors
-    /// [`ProposeError::Full`]. If storage cannot be read, the command is accepted, and applying it will report the
-    /// error.
+    /// [`ProposeError::Full`], or [`ProposeError::EntityHeld`] for a new signal to an entity that `is_held`. If storage cannot be
+    /// read, the command is accepted, and applying it will report the error.
     pub(crate) fn admit(
         &mut self,
         tables: &mut dyn Tables,
         entry: u64,
         command: &Command,
         max: usize,
+        is_held: impl FnOnce(&InstanceKey) -> bool,
     ) -> Result<(), ProposeError> {
         let command = match command {
             // A request that has already taken effect adds nothing.
@@ -43,6 +44,9 @@ impl InboxLimit {
         let (Command::RaiseEvent { key, .. } | Command::SignalEntity { key, .. }) = command else {
             return Ok(());
         };
+        if is_held(key) && matches!(stored(tables, command, 0), Ok(Some(_))) {
+            return Err(ProposeError::EntityHeld);
+        }
         let under_way = || {
             self.commands
                 .iter()

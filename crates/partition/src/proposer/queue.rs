@@ -201,6 +201,7 @@ fn weight(command: &Command) -> usize {
         | Command::ForceTurn { .. }
         | Command::RaiseFeatureLevel(_)
         | Command::NoteUpload(_)
+        | Command::AdvanceHorizon { .. }
         | Command::Seal(_)
         | Command::Route(_)
         | Command::Split { .. }
@@ -231,6 +232,7 @@ fn message_weight(message: &Message) -> usize {
         MessageBody::Lock(_)
         | MessageBody::Unlock { .. }
         | MessageBody::LockGranted(_)
+        | MessageBody::ChildReport(_)
         | MessageBody::CheckInstance { .. } => 0,
     };
     REST + payload

@@ -15,8 +15,8 @@ const NAMES_MAX: usize = 5;
 pub struct Policy {
     /// Whether warnings fail the check.
     pub fails_on_warnings: bool,
-    /// Whether changed inputs fail the check.
-    pub fails_on_changed_input: bool,
+    /// Whether the check passes although past steps would get other inputs.
+    pub allows_changed_input: bool,
     /// Whether the check passes if there is no history to replay.
     pub allows_empty: bool,
 }
@@ -73,8 +73,10 @@ impl Report {
                 Verdict::Failed,
                 format!("there are {warned}, and --strict is set"),
             ),
-            _ if inputs > 0 && policy.fails_on_changed_input => {
-                let reason = format!("there are {changed}, and --fail-on-changed-input is set");
+            _ if inputs > 0 && !policy.allows_changed_input => {
+                let reason = format!(
+                    "there are {changed}. If their old results are still right, use --allow-changed-input"
+                );
                 (Verdict::Failed, reason)
             }
             Conclusion::NothingChecked => {
@@ -87,9 +89,7 @@ impl Report {
                     reason += &format!(". Review the {warned}, or use --strict to fail on them");
                 }
                 if inputs > 0 {
-                    reason += &format!(
-                        ". Review the {changed}, or use --fail-on-changed-input to fail on them"
-                    );
+                    reason += &format!(". There are {changed}, and --allow-changed-input is set");
                 }
                 (Verdict::Passed, reason)
             }

@@ -176,7 +176,7 @@ fn each_option_changes_the_verdict_only_for_its_own_findings() {
     let policies = [
         none,
         Policy { fails_on_warnings: true, ..none },
-        Policy { fails_on_changed_input: true, ..none },
+        Policy { allows_changed_input: true, ..none },
         Policy { allows_empty: true, ..none },
     ];
     for (kind, expected) in [
@@ -184,8 +184,9 @@ fn each_option_changes_the_verdict_only_for_its_own_findings() {
         (Some(Kind::Moved), [Failed; 4]),
         (Some(Kind::Blobs), [Inconclusive; 4]),
         (Some(Kind::GoesOn), [Passed, Failed, Passed, Passed]),
-        (Some(Kind::Reordered), [Passed, Failed, Failed, Passed]),
-        (Some(Kind::OtherInput), [Passed, Passed, Failed, Passed]),
+        (Some(Kind::Reordered), [Failed, Failed, Passed, Failed]),
+        (Some(Kind::OtherInput), [Failed, Failed, Passed, Failed]),
+        (Some(Kind::AddedFields), [Passed; 4]),
         (Some(Kind::OtherTime), [Passed; 4]),
     ] {
         let mut report = Report::default();
@@ -209,7 +210,7 @@ fn the_report_ends_with_what_it_could_not_see_and_a_verdict() {
             "|Later steps and renamed events in Order, because there was no completed instance to replay.",
             "|The targets, operations and inputs of entity calls and sent events.",
             "|Whether another worker runs these activities, which this build's work item filters exclude: A, B, C, D, E and 2 more.",
-            "Verdict|Passed: no errors were found. Review the changed inputs in 1 instance, or use --fail-on-changed-input to fail on them.",
+            "Verdict|Failed: there are changed inputs in 1 instance. If their old results are still right, use --allow-changed-input.",
         ]
     );
 }

@@ -1,16 +1,14 @@
 //! Reads single instances.
 
+use longhaul_engine::lineage::Candidates;
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_partition::{Inspection, WaitFor};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_proto::storage::v1 as stored;
-use longhaul_types::InstanceId;
 
 use super::{Call, Leader, Request, Response, variant};
-use crate::codec::values::{
-    id, id_to_wire, instance, instance_to_wire, key, key_to_wire, required,
-};
-use crate::codec::{Malformed, inspection};
+use crate::codec::values::{instance, instance_to_wire, key, key_to_wire, required};
+use crate::codec::{Malformed, inspection, lineage};
 use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 use crate::retry::RetryLimit;
@@ -48,11 +46,11 @@ impl PartitionClient {
             .await?)
     }
 
-    /// Returns the sub-orchestrations in the instance's stored history, each once.
+    /// As [`longhaul_partition::Partition::children`].
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn children(&self, key: &InstanceKey) -> Result<Vec<InstanceId>, ReadError> {
+    pub async fn children(&self, key: &InstanceKey) -> Result<Candidates, ReadError> {
         Ok(self.call(Children(key.clone())).await?)
     }
 
@@ -140,7 +138,7 @@ impl Call for Wait {
 pub(crate) struct Children(pub(crate) InstanceKey);
 
 impl Call for Children {
-    type Reply = Vec<InstanceId>;
+    type Reply = Candidates;
     type Message = stored::InstanceKey;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
@@ -155,13 +153,12 @@ impl Call for Children {
         key(Some(message)).map(Self)
     }
 
-    fn encode_reply(ids: Self::Reply) -> Response {
-        let ids = ids.iter().map(id_to_wire).collect();
-        Response::Children(response::Ids { ids })
+    fn encode_reply(candidates: Self::Reply) -> Response {
+        Response::Children(lineage::candidates_to_wire(&candidates))
     }
 
     fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
-        variant!(Children, response)?.ids.iter().map(id).collect()
+        lineage::candidates(variant!(Children, response)?)
     }
 }
 

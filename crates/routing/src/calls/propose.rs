@@ -1,9 +1,10 @@
 //! Proposes commands.
 
 use longhaul_engine::rewind::Obstacle;
-use longhaul_engine::{Command, Reply, Status, split};
+use longhaul_engine::{Command, EventObstacle, Reply, Status, split};
 use longhaul_partition::purge_targets;
 use longhaul_proto::routing::v1 as wire;
+use longhaul_proto::routing::v1::reply::not_raised::Obstacle as EventObstacleBody;
 use longhaul_proto::routing::v1::reply::not_rewound::Obstacle as ObstacleBody;
 use longhaul_storage::records;
 use longhaul_types::HashRange;
@@ -117,6 +118,13 @@ fn reply_to_wire(reply: &Reply) -> wire::Reply {
                 Obstacle::ExecutionChanged => ObstacleBody::ExecutionChanged(nothing),
             }),
         }),
+        Reply::NotRaised(obstacle) => ReplyBody::NotRaised(p::NotRaised {
+            obstacle: Some(match obstacle {
+                EventObstacle::Ended(status) => EventObstacleBody::Ended(number(status)),
+                EventObstacle::OtherExecution => EventObstacleBody::OtherExecution(nothing),
+                EventObstacle::Full => EventObstacleBody::Full(nothing),
+            }),
+        }),
         // Partitions return `Moved` as an error.
         Reply::Refused | Reply::Moved => ReplyBody::Refused(nothing),
         Reply::Purged { count, live } => ReplyBody::Purged(p::Purged {
@@ -149,6 +157,11 @@ fn reply(reply: wire::Reply) -> Result<Reply, Malformed> {
             ObstacleBody::NoSuchStep(_) => Obstacle::NoSuchStep,
             ObstacleBody::NoSuchCall(calls) => Obstacle::NoSuchCall { calls },
             ObstacleBody::ExecutionChanged(_) => Obstacle::ExecutionChanged,
+        }),
+        ReplyBody::NotRaised(it) => Reply::NotRaised(match required(it.obstacle, "obstacle")? {
+            EventObstacleBody::Ended(number) => EventObstacle::Ended(status(number)?),
+            EventObstacleBody::OtherExecution(_) => EventObstacle::OtherExecution,
+            EventObstacleBody::Full(_) => EventObstacle::Full,
         }),
         ReplyBody::Refused(_) => Reply::Refused,
         ReplyBody::Purged(purged) => Reply::Purged {

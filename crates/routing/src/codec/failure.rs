@@ -10,13 +10,13 @@ use super::values::required;
 use crate::errors::{BEING_SPLIT, Failure};
 
 pub(super) fn to_wire(failure: Failure) -> wire::Failure {
-    let memory_full = matches!(failure, Failure::MemoryFull(_));
+    let memory_full = matches!(failure, Failure::NoRoom(_));
     let disk_full = memory_full || matches!(failure, Failure::DiskFull { .. });
     let failure = match failure {
         Failure::NotLeader { leader } => Body::NotLeader(f::NotLeader {
             leader: leader.map_or(0, |leader| leader.0),
         }),
-        Failure::Unavailable(why) | Failure::MemoryFull(why) => Body::NotNow(why.into_owned()),
+        Failure::Unavailable(why) | Failure::NoRoom(why) => Body::NotNow(why.into_owned()),
         Failure::Moved(Some(map)) => Body::Moved(records::map_to_wire(&map)),
         Failure::Moved(None) => Body::NotNow(BEING_SPLIT.to_owned()),
         Failure::Overloaded => Body::Overloaded(f::Overloaded {}),
@@ -45,7 +45,7 @@ pub(super) fn from_wire(failure: wire::Failure) -> Result<Failure, Malformed> {
         waits,
     };
     Ok(match required(failure.failure, "failure")? {
-        Body::NotNow(why) if failure.memory_full => Failure::MemoryFull(why.into()),
+        Body::NotNow(why) if failure.memory_full => Failure::NoRoom(why.into()),
         Body::NotNow(why) if failure.disk_full => full(why, false),
         Body::Unknown(why) if failure.disk_full => full(why, true),
         Body::NotLeader(it) => Failure::NotLeader {

@@ -58,6 +58,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         late_calls: Vec::from_iter(leftovers.late_calls.iter().map(|it| text_to_wire(it))),
         running_activities: leftovers.running_activities,
         never_ran: leftovers.never_ran,
+        late_event_names: leftovers.event_names.into_iter().collect(),
         late_events: late_events_to_wire(inspection.late_events),
         blocked: inspection.blocked.iter().map(blocked_to_wire).collect(),
         execution_id: record.execution.as_ref().map(execution_to_wire),
@@ -111,6 +112,7 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
             late_calls: late_calls.collect::<Result<_, _>>()?,
             running_activities: inspection.running_activities,
             never_ran: inspection.never_ran,
+            event_names: inspection.late_event_names.into_iter().collect(),
         },
         late_events: late_events_from_wire(inspection.late_events),
         blocked: inspection.blocked.iter().filter_map(blocked).collect(),
@@ -197,7 +199,11 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
         ignored_priority: standing.ignored_priority,
         mismatch: standing.mismatch.map(|it| s::Mismatch {
             since: Some(timestamp_to_wire(it.since)),
-            kind: it.error.kind as u32,
+            kind: match it.error.kind {
+                MismatchKind::Signal => MismatchKind::FailedReplay as u32,
+                kind => kind as u32,
+            },
+            is_signal: it.error.kind == MismatchKind::Signal,
             error_type: it.error.error_type,
             message: it.error.message,
         }),
@@ -231,7 +237,10 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
 }
 
 fn mismatch(hold: s::Mismatch) -> Result<MismatchHold, Malformed> {
-    let kind = MismatchKind::ALL.get(hold.kind as usize);
+    let kind = match hold.is_signal {
+        true => Some(&MismatchKind::Signal),
+        false => MismatchKind::ALL.get(hold.kind as usize),
+    };
     Ok(MismatchHold {
         since: timestamp(hold.since)?,
         error: CodeMismatch {

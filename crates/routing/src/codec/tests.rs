@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use longhaul_dispatch::Load;
+use longhaul_engine::horizon::{Horizon, HorizonReading, Setback};
 use longhaul_engine::query::{
     EndedFilter, EntityQuery, EntityView, InstanceFilter, Span, StatusSet, TimePosition,
 };
@@ -24,12 +25,14 @@ use super::*;
 use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::calls::entities::{Entity, QueryEntities};
 use crate::calls::history::{History, HistoryPage, HistorySent, KnownHistory};
+use crate::calls::horizons::ReadHorizon;
 use crate::calls::hubs::{Count, GetLoad, RemoveHub};
 use crate::calls::instances::{Children, Inspect, View, Wait};
 use crate::calls::propose::Propose;
 use crate::calls::queries::{QueryEnded, QueryInstances, Search};
 use crate::completions::{CompletionKind, CompletionResult, ForwardedCompletion};
 use insight::{any_inspection, any_wanted};
+use longhaul_engine::lineage::{Ancestry, Candidate, Candidates, ReplacedCandidates, Ties};
 
 fn any_bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..20).prop_map(Bytes::from)
@@ -126,7 +129,12 @@ fn any_view() -> impl Strategy<Value = InstanceView> {
         option::of(any_timestamp()),
     );
     let what = (payload(), payload(), payload(), payload());
-    let rest = (any_status(), option::of(tags), option::of(any_id()));
+    let rest = (
+        any_status(),
+        option::of(tags),
+        option::of(any_id()),
+        option::of(any_ties()),
+    );
     (who, when, what, rest).prop_map(|(who, when, what, rest)| InstanceView {
         key: who.0,
         name: who.1,
@@ -143,7 +151,53 @@ fn any_view() -> impl Strategy<Value = InstanceView> {
         custom_status: what.3,
         tags: rest.1.map(Arc::new),
         parent: rest.2,
+        ties: rest.3,
     })
+}
+
+fn any_ancestry() -> impl Strategy<Value = Ancestry> {
+    prop_oneof![
+        any_execution().prop_map(Ancestry::Origin),
+        any_execution().prop_map(Ancestry::Execution),
+    ]
+}
+
+fn any_ties() -> impl Strategy<Value = Ties> {
+    let parts = (
+        any_execution(),
+        option::of(any_ancestry()),
+        any::<(u64, u64, bool)>(),
+    );
+    parts.prop_map(
+        |(origin, ancestry, (activities, open_children, holds_replaced))| Ties {
+            origin,
+            ancestry,
+            activities,
+            open_children,
+            holds_replaced,
+        },
+    )
+}
+
+fn any_candidates() -> impl Strategy<Value = Candidates> {
+    let candidate = any::<(bool, bool)>().prop_map(|(is_open, is_unresolved)| Candidate {
+        is_open,
+        is_unresolved,
+    });
+    let replaced = (
+        any_execution(),
+        any_id(),
+        any_ancestry(),
+        vec(any_id(), 0..3),
+    );
+    let replaced = replaced.prop_map(|(origin, parent, ancestry, children)| ReplacedCandidates {
+        origin,
+        parent,
+        ancestry,
+        children,
+    });
+    (btree_map(any_id(), candidate, 0..3), vec(replaced, 0..2))
+        .prop_map(|(own, replaced)| Candidates { own, replaced })
 }
 
 fn any_entity() -> impl Strategy<Value = EntityView> {
@@ -185,6 +239,12 @@ fn any_reply() -> impl Strategy<Value = Reply> {
         any_status().prop_map(Reply::NotEnded),
         any_status().prop_map(Reply::NotFailed),
         any_obstacle().prop_map(Reply::NotRewound),
+        prop_oneof![
+            any_status().prop_map(longhaul_engine::EventObstacle::Ended),
+            Just(longhaul_engine::EventObstacle::OtherExecution),
+            Just(longhaul_engine::EventObstacle::Full),
+        ]
+        .prop_map(Reply::NotRaised),
         Just(Reply::Refused),
         (any::<u32>(), any::<u32>()).prop_map(|(count, live)| Reply::Purged { count, live }),
         any::<u64>().prop_map(|through| Reply::Received { through }),
@@ -213,7 +273,7 @@ fn any_failure() -> impl Strategy<Value = Failure> {
         leader.prop_map(|leader| Failure::NotLeader { leader }),
         why().prop_map(Failure::Unavailable),
         Just(Failure::Overloaded),
-        why().prop_map(Failure::MemoryFull),
+        why().prop_map(Failure::NoRoom),
         Just(Failure::Outdated),
         (any::<usize>(), any::<usize>()).prop_map(|(pending, max)| Failure::Full { pending, max }),
         (why(), any::<bool>()).prop_map(|(disk, waits)| Failure::DiskFull { disk, waits }),
@@ -289,7 +349,7 @@ fn reads_of_one_instance_are_decoded_as_encoded() {
         (any_key(), until).prop_map(|(key, until)| Wait { key, until }),
         any_view(),
     );
-    check(any_key().prop_map(Children), vec(any_id(), 0..3));
+    check(any_key().prop_map(Children), any_candidates());
     check(any_key().prop_map(Inspect), option::of(any_inspection()));
     let known = (any_execution(), any::<u64>())
         .prop_map(|(execution, bytes)| KnownHistory { execution, bytes });
@@ -382,6 +442,20 @@ fn calls_about_a_task_hub_are_decoded_as_encoded() {
     let needed =
         (references(), references()).prop_map(|(kept, in_use)| NeededBlobs { kept, in_use });
     check(call, needed);
+}
+
+#[test]
+fn horizons_are_decoded_as_encoded() {
+    let parts = (option::of(any_timestamp()), any::<u32>(), any_timestamp());
+    let reading = parts.prop_map(|(closed, era, real)| {
+        let horizon = closed.map_or_else(Horizon::default, |to| Horizon {
+            closed,
+            era,
+            setbacks: vec![Setback { era, to }],
+        });
+        HorizonReading { horizon, real }
+    });
+    check(Just(ReadHorizon), vec(reading, 0..3));
 }
 
 #[test]

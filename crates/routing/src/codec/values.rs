@@ -9,7 +9,7 @@ use longhaul_proto::routing::v1 as wire;
 use longhaul_proto::storage::v1 as stored;
 use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
 
-use super::Malformed;
+use super::{Malformed, lineage};
 
 const NANOS_PER_SECOND: u32 = 1_000_000_000;
 
@@ -138,16 +138,24 @@ pub(crate) fn instance_to_wire(view: InstanceView) -> wire::Instance {
             values: Arc::unwrap_or_clone(tags),
         }),
         parent: view.parent.as_ref().map(id_to_wire),
+        ties: view
+            .ties
+            .map(|it| lineage::ties_to_wire(&it, &view.execution)),
     }
 }
 
 pub(crate) fn instance(instance: wire::Instance) -> Result<InstanceView, Malformed> {
     let version = instance.version.as_ref();
+    let execution = execution(&instance.execution_id)?;
     Ok(InstanceView {
         key: key(instance.key)?,
         name: shared(&instance.name, "name")?,
         version: version.map(|it| shared(it, "version")).transpose()?,
-        execution: execution(&instance.execution_id)?,
+        ties: instance
+            .ties
+            .map(|it| lineage::ties(it, &execution))
+            .transpose()?,
+        execution,
         status: status(instance.status)?,
         created_at: timestamp(instance.created_at)?,
         updated_at: timestamp(instance.updated_at)?,

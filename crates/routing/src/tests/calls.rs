@@ -51,7 +51,7 @@ async fn changes_through_one_node_are_visible_on_all_others() {
             let history = client.history(&key(&id)).await.expect("read");
             let history = history.expect("there");
             assert_eq!(history.execution, view.execution);
-            assert_eq!(client.children(&key(&id)).await, Ok(vec![]));
+            assert_eq!(client.children(&key(&id)).await, Ok(Default::default()));
             assert_eq!(client.view(&key("nothing")).await, Ok(None));
         }
         done(&client, terminate(&id)).await;

@@ -12,7 +12,7 @@ use longhaul_engine::{Command, FeatureLevel, Reply, Status};
 use longhaul_types::{ExecutionId, Feature, NeedsUpgrade, Timestamp};
 
 use crate::testing::{BYSTANDER, Cluster, create, done, key, partition_of};
-use crate::{RewindRefusal, Router};
+use crate::{Compensations, Hazard, RewindRefusal, Router};
 
 const PARENT: &str = "parent";
 
@@ -47,6 +47,10 @@ impl<'a> Family<'a> {
     }
 
     async fn turn(&mut self, id: &str, action_id: i32, action: Action) {
+        self.turn_with(id, vec![(action_id, action)]).await;
+    }
+
+    async fn turn_with(&mut self, id: &str, actions: Vec<(i32, Action)>) {
         let client = self.router.client(&key(id));
         let inspection = client.inspect(&key(id)).await.expect("readable");
         let (at, record) = inspection.map(|it| (it.at, it.record)).expect("it exists");
@@ -68,10 +72,10 @@ impl<'a> Family<'a> {
         };
         *turn += 1;
         let answer = Answer {
-            actions: vec![Decided {
-                id: action_id,
-                action,
-            }],
+            actions: actions
+                .into_iter()
+                .map(|(id, action)| Decided { id, action })
+                .collect(),
             ..Answer::default()
         };
         let turn = decide(&context, answer, at, &mut || {
@@ -85,6 +89,27 @@ impl<'a> Family<'a> {
     }
 
     async fn command(&self, id: &str, options: RewindOptions) -> Result<Command, RewindRefusal> {
+        self.command_knowing(id, (options, Compensations::Possible))
+            .await
+    }
+
+    /// Returns the reason why a plain rewind is refused as unsafe.
+    async fn hazard(&self, id: &str, compensations: Compensations) -> Option<Hazard> {
+        match self
+            .command_knowing(id, (RewindOptions::default(), compensations))
+            .await
+        {
+            Ok(_) => None,
+            Err(RewindRefusal::Unsafe(hazard)) => Some(*hazard),
+            Err(other) => panic!("{other:?}"),
+        }
+    }
+
+    async fn command_knowing(
+        &self,
+        id: &str,
+        options: (RewindOptions, Compensations),
+    ) -> Result<Command, RewindRefusal> {
         let (key, execution) = (key(id), ExecutionId::new(format!("rewound {id}")));
         let command = self.router.rewind_command(&key, execution, None, options);
         command.await.expect("readable")
@@ -99,6 +124,15 @@ fn end(status: Status) -> Action {
     }
 }
 
+/// Fails with an error that does not quote the one of [`end`].
+fn other_error() -> Action {
+    Action::Complete {
+        status: Status::Failed,
+        result: None,
+        failure: Some(event::failure_details("Error", "the carrier is down")),
+    }
+}
+
 /// An activity without a name fails at once.
 fn failing_activity() -> Action {
     Action::ScheduleTask {
@@ -107,6 +141,14 @@ fn failing_activity() -> Action {
         input: None,
         tags: Default::default(),
         trace: None,
+    }
+}
+
+fn send(name: &str) -> Action {
+    Action::SendEvent {
+        instance: "elsewhere".to_owned(),
+        name: name.to_owned(),
+        data: None,
     }
 }
 
@@ -135,7 +177,11 @@ async fn the_new_options_are_refused_until_the_upgrade_is_finished() {
     let refusal = RewindRefusal::NeedsUpgrade(NeedsUpgrade(Feature::RewindOptions));
     for options in [reopen(), from(1, false).into(), from(0, true).into()] {
         let preview = router
-            .preview_rewind(&key(PARENT), &options, Timestamp::EPOCH)
+            .preview_rewind(
+                &key(PARENT),
+                (&options, Compensations::Possible),
+                Timestamp::EPOCH,
+            )
             .await;
         assert_eq!(preview.expect("readable").err().as_ref(), Some(&refusal));
         assert_eq!(
@@ -195,12 +241,7 @@ async fn a_child_that_has_handled_its_failure_is_rewound_before_its_parent() {
     let router = cluster.router(BYSTANDER);
     let mut family = Family::start(router).await;
     family.child_turn(1, failing_activity()).await;
-    let signal = Action::SendEvent {
-        instance: "alerts".to_owned(),
-        name: "Alert".to_owned(),
-        data: None,
-    };
-    family.child_turn(2, signal).await;
+    family.child_turn(2, send("Alert")).await;
     family.child_turn(3, end(Status::Failed)).await;
     let child = key(&family.child);
     let state = async || {
@@ -215,7 +256,11 @@ async fn a_child_that_has_handled_its_failure_is_rewound_before_its_parent() {
     assert_eq!(state().await, Some(ParentCallState::Unhandled));
 
     let preview = router
-        .preview_rewind(&key(PARENT), &RewindOptions::default(), Timestamp::EPOCH)
+        .preview_rewind(
+            &key(PARENT),
+            (&RewindOptions::default(), Compensations::Possible),
+            Timestamp::EPOCH,
+        )
         .await;
     let descendants = preview
         .expect("readable")
@@ -253,4 +298,169 @@ async fn a_parent_that_waits_after_the_failure_of_its_child_is_retrying() {
         parent.map(|it| it.call.state),
         Some(ParentCallState::Retrying)
     );
+    let hazard = family.hazard(&family.child, Compensations::RuledOut).await;
+    assert!(matches!(hazard, Some(Hazard::Parent(it)) if it.instance.as_str() == PARENT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_is_not_rewound_if_its_parent_has_gone_on_and_failed_in_another_step() {
+    let cluster = Cluster::start().await;
+    let mut family = Family::start(cluster.router(BYSTANDER)).await;
+    family.child_turn(1, end(Status::Failed)).await;
+    family
+        .turn_with(PARENT, vec![(2, send("Invoice")), (3, failing_activity())])
+        .await;
+    family.turn(PARENT, 4, other_error()).await;
+    let hazard = family.hazard(&family.child, Compensations::RuledOut).await;
+    let advice = hazard.expect("the child's work was replaced").to_string();
+    assert!(advice.ends_with("rewind 'parent' instead"), "{advice}");
+    assert_eq!(family.hazard(PARENT, Compensations::Possible).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_is_not_rewound_if_its_parent_has_gone_on_and_thrown_another_error() {
+    let cluster = Cluster::start().await;
+    let mut family = Family::start(cluster.router(BYSTANDER)).await;
+    family.child_turn(1, end(Status::Failed)).await;
+    family.turn(PARENT, 2, send("Invoice")).await;
+    family.turn(PARENT, 3, other_error()).await;
+    let hazard = family.hazard(&family.child, Compensations::Possible).await;
+    let advice = hazard.expect("the invoice may replace it").to_string();
+    assert!(advice.contains("add --from 'Ship' --call 1"), "{advice}");
+    assert_eq!(
+        family.hazard(&family.child, Compensations::RuledOut).await,
+        None
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_that_may_have_undone_a_step_is_not_rewound_alone_or_with_its_parent() {
+    let cluster = Cluster::start().await;
+    let mut family = Family::start(cluster.router(BYSTANDER)).await;
+    let child = family.child.clone();
+    family
+        .turn_with(&child, vec![(1, send("Reserve")), (2, failing_activity())])
+        .await;
+    family
+        .turn_with(&child, vec![(3, send("Release")), (4, end(Status::Failed))])
+        .await;
+    family.turn(PARENT, 2, end(Status::Failed)).await;
+    for id in [child.as_str(), PARENT] {
+        let hazard = family.hazard(id, Compensations::Possible).await;
+        assert!(
+            matches!(hazard, Some(Hazard::Compensated(it, _)) if it.as_str() == child),
+            "{id}"
+        );
+        assert_eq!(family.hazard(id, Compensations::RuledOut).await, None);
+    }
+    let from_the_call = FromStep {
+        call: std::num::NonZeroU32::new(1),
+        ..FromStep::first("Ship")
+    };
+    let refusal = family.command(PARENT, from_the_call.into()).await;
+    assert!(matches!(refusal, Err(RewindRefusal::Unsafe(_))));
+    // This starts the child over.
+    assert!(
+        family
+            .command(PARENT, FromStep::first("Ship").into())
+            .await
+            .is_ok()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_refusal_of_a_finished_parent_advises_a_rewind_of_its_child_that_is_accepted() {
+    let cluster = Cluster::start().await;
+    let mut family = Family::start(cluster.router(BYSTANDER)).await;
+    let child = family.child.clone();
+    family
+        .turn_with(&child, vec![(1, send("Reserve")), (2, failing_activity())])
+        .await;
+    family
+        .turn_with(&child, vec![(3, send("Release")), (4, end(Status::Failed))])
+        .await;
+    family.turn(PARENT, 2, end(Status::Completed)).await;
+    let first_call = |name: &str| FromStep {
+        call: std::num::NonZeroU32::new(1),
+        ..FromStep::first(name)
+    };
+    let options = RewindOptions {
+        from: Some(first_call("Ship")),
+        ..reopen()
+    };
+    let Err(RewindRefusal::Unsafe(hazard)) = family.command(PARENT, options).await else {
+        panic!("the child may have undone a step");
+    };
+    assert!(
+        hazard.to_string().ends_with("--from '' --call 1"),
+        "{hazard}"
+    );
+    assert!(family.command(&child, first_call("").into()).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_is_not_rewound_if_its_parent_may_have_undone_a_step() {
+    for has_reserved in [true, false] {
+        let cluster = Cluster::start().await;
+        let mut family = Family::start(cluster.router(BYSTANDER)).await;
+        let reserve = has_reserved.then(|| (2, send("Reserve")));
+        family.turn_with(PARENT, Vec::from_iter(reserve)).await;
+        family.child_turn(1, end(Status::Failed)).await;
+        family
+            .turn_with(PARENT, vec![(3, send("Release")), (4, end(Status::Failed))])
+            .await;
+        let hazard = family.hazard(&family.child, Compensations::Possible).await;
+        let expected = "'parent' ran 'Release' after 'Ship' failed, which may have undone earlier steps; to repeat those, rewind \
+            'parent' with --from 'Ship'; if nothing was undone, rewind 'parent' with --from 'Ship' --call 1";
+        assert_eq!(
+            hazard.map(|it| it.to_string()).as_deref(),
+            has_reserved.then_some(expected)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn reopening_is_advised_if_a_child_was_terminated_after_its_parent_had_failed() {
+    let cluster = Cluster::start().await;
+    let router = cluster.router(BYSTANDER);
+    let mut family = Family::start(router).await;
+    family.turn(PARENT, 2, end(Status::Failed)).await;
+    let reopens = async || {
+        let advised = router.advise_rewind(&key(PARENT)).await.expect("readable");
+        Vec::from_iter(advised.iter().map(|it| it.reopen))
+    };
+    assert_eq!(reopens().await, [false]);
+    let terminate = Command::Terminate {
+        key: key(&family.child),
+        output: None,
+        recurse: true,
+    };
+    done(&router.client(&key(&family.child)), terminate).await;
+    assert_eq!(reopens().await, [true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_execution_that_was_checked_is_rewound() {
+    let cluster = Cluster::start().await;
+    let router = cluster.router(BYSTANDER);
+    let mut family = Family::start(router).await;
+    let client = router.client(&key(PARENT));
+    let check = async |execution: &str| {
+        let (key, execution) = (key(PARENT), ExecutionId::new(execution));
+        let command = router
+            .rewind_command(&key, execution, None, Default::default())
+            .await;
+        command.expect("readable").expect("it is safe")
+    };
+    let changed = Some(Reply::NotRewound(Obstacle::ExecutionChanged));
+
+    let while_running = check("a").await;
+    family.turn(PARENT, 2, end(Status::Failed)).await;
+    assert_eq!(client.propose(while_running).await.ok(), changed);
+
+    let (first, second) = (check("b").await, check("c").await);
+    done(&client, first).await;
+    *family.turns.entry(PARENT.to_owned()).or_default() += 1;
+    family.turn(PARENT, 2, end(Status::Failed)).await;
+    assert_eq!(client.propose(second).await.ok(), changed);
 }

@@ -23,9 +23,10 @@ pub struct RestoreArgs {
     #[command(flatten)]
     pub choice: BackupChoice,
 
-    /// Restore with all task hubs paused, so that no work, batch jobs or retention purges run until `hub resume`
+    /// Run work as soon as the new cluster starts [default: pause all task hubs, so that no work, batch jobs or retention purges run
+    /// until `hub resume`]
     #[arg(long)]
-    pub paused: bool,
+    pub resume: bool,
 
     /// Skip the confirmation prompt, even if the original cluster or a successor may still be running
     #[arg(short, long)]

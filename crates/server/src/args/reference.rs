@@ -87,7 +87,7 @@ forge lines of output.
 | 5 | The request was rejected because the current state does not allow it or data would be lost. Standard error says what to do first. |
 | 6 | The operation started but did not finish within `--timeout`. |
 | 7 | With `instance wait` or `--wait`, the instance or job finished in a different state than you were waiting for. |
-| 10 | `cluster health` found a problem, `cluster safe-to-restart` found that a restart is unsafe, or `replay` found errors (or warnings with `--strict`, or changed inputs with `--fail-on-changed-input`). |
+| 10 | `cluster health` found a problem, `cluster safe-to-restart` found that a restart is unsafe, or `replay` found errors or changed inputs (or warnings with `--strict`). |
 | 125 | With `dev --ephemeral -- COMMAND`, the server failed. Otherwise, you get [the command's exit code](../develop/testing.md#exit-codes). |
 | 130 | You pressed Ctrl-C. |
 | 141 | The output pipe was closed early, for example by `head`. |

@@ -221,6 +221,10 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
                 lanes: lanes.collect(),
             })
         }
+        Command::AdvanceHorizon { era, to } => Body::AdvanceHorizon(c::AdvanceHorizon {
+            era: *era,
+            to: Some(timestamp_to_wire(*to)),
+        }),
         Command::NoteUpload(mark) => Body::NoteUpload(super::backup_state::mark_to_wire(mark)),
         Command::Seal(seal) => Body::Seal(super::backup_state::seal_to_wire(*seal)),
         Command::Route(map) => Body::Route(partition::map_to_wire(map)),
@@ -352,6 +356,10 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
                 .map(|ack| Ok((partition_id(ack.target)?, ack.through)));
             Command::AckOutboxes(lanes.collect::<Result<_, Corrupt>>()?)
         }
+        Body::AdvanceHorizon(c::AdvanceHorizon { era, to }) => Command::AdvanceHorizon {
+            era,
+            to: timestamp(to, "horizon")?,
+        },
         Body::NoteUpload(mark) => Command::NoteUpload(Box::new(super::backup_state::mark(mark))),
         Body::Seal(seal) => Command::Seal(super::backup_state::seal(seal)?),
         Body::Route(map) => Command::Route(partition::map(map)?),

@@ -70,6 +70,7 @@ fn records_keep_their_bytes() {
         ("instance-rewinds", samples::instance_with_rewinds()),
         ("instance-late-events", samples::instance_with_late_events()),
         ("instance-computed", samples::computed_instance()),
+        ("instance-lineage", samples::instance_with_lineage()),
         ("instance-handover", samples::instance_with_handover()),
     ] {
         let record = encoded(|out| put_instance(&instance, out));

@@ -16,7 +16,7 @@ use super::values::{
     optional_timestamp, out_of_range, parent, parent_to_wire, required, status, tags, tags_to_wire,
     text, text_to_wire, timestamp, timestamp_to_wire,
 };
-use super::{Corrupt, envelope, list};
+use super::{Corrupt, envelope, lineage, list};
 
 /// Appends the record of `instance`.
 pub fn put_instance(instance: &Instance, out: &mut impl BufMut) {
@@ -73,6 +73,7 @@ fn to_wire(instance: &Instance) -> wire::Instance {
             .collect(),
         timers: instance.timers.inline.iter().map(timer_to_wire).collect(),
         children: instance.children.inline.iter().map(child_to_wire).collect(),
+        lineage: instance.lineage.as_deref().map(lineage::to_wire),
         history: Some(history_to_wire(&instance.history)),
         rewinds: instance.rewinds.as_deref().map(rewinds_to_wire),
         locks: instance.locks.iter().map(held_to_wire).collect(),
@@ -145,6 +146,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
             inline: keyed(instance.children.into_iter().map(child), "children")?,
             spilled: instance.spilled_children,
         },
+        lineage: instance.lineage.map(lineage::from_wire).transpose()?,
         locks: keyed(instance.locks.into_iter().map(held), "locks")?,
         history: history(required(instance.history, "history")?),
         rewinds: instance.rewinds.map(rewinds_from_wire).transpose()?,

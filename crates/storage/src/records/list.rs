@@ -10,7 +10,7 @@ use wire::list_row::{self as l, Row};
 
 use super::blobs::{tombstone, tombstone_to_wire};
 use super::values::{inbox, inbox_message_to_wire, required};
-use super::{Corrupt, entity, envelope, instance};
+use super::{Corrupt, entity, envelope, instance, lineage};
 
 /// Appends the record of a row.
 pub fn put_list_row(row: &ListRow, out: &mut impl BufMut) {
@@ -27,6 +27,7 @@ pub fn put_list_row(row: &ListRow, out: &mut impl BufMut) {
         ListRow::Activity(activity) => Row::Activity(instance::activity_to_wire((&0, activity))),
         ListRow::Timer(timer) => Row::Timer(instance::timer_to_wire((&0, timer))),
         ListRow::Child(child) => Row::Child(instance::child_to_wire((&0, child))),
+        ListRow::Detached(child) => Row::Detached(lineage::detached_to_wire((&0, child))),
         ListRow::Scheduled(scheduled) => Row::Scheduled(entity::scheduled_to_wire((&0, scheduled))),
         ListRow::Blob(tombstone) => Row::Blob(tombstone_to_wire(tombstone)),
     };
@@ -51,6 +52,7 @@ pub fn decode_list_row(record: Bytes) -> Result<ListRow, Corrupt> {
             Row::Activity(row) => ListRow::Activity(instance::activity(row)?.1),
             Row::Timer(row) => ListRow::Timer(instance::timer(row)?.1),
             Row::Child(row) => ListRow::Child(instance::child(row)?.1),
+            Row::Detached(row) => ListRow::Detached(lineage::detached(row)?.1),
             Row::Scheduled(row) => ListRow::Scheduled(entity::scheduled(row)?.1),
             Row::Blob(row) => ListRow::Blob(tombstone(row)?),
         },

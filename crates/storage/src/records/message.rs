@@ -12,7 +12,7 @@ use super::values::{
     execution, execution_to_wire, instance_id, instance_id_to_wire, key, key_to_wire,
     optional_timestamp, required, text, text_to_wire, timestamp_to_wire,
 };
-use super::{Corrupt, creation, entity, envelope};
+use super::{Corrupt, creation, entity, envelope, lineage};
 
 /// Appends the record of `message`.
 pub fn put_message(message: &Message, out: &mut impl BufMut) {
@@ -45,6 +45,7 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
                 ChildEnd::Failed(failure) => End::EncodedFailure(failure.clone()),
             }),
         }),
+        MessageBody::ChildReport(report) => Body::ChildReport(lineage::report_to_wire(report)),
         MessageBody::Terminate {
             output,
             recurse,
@@ -69,6 +70,7 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
                 failed: child.failed,
                 previous_task_id: child.previous_task_id,
                 reopen: child.reopen,
+                drop_kept_events: child.drop_kept_events,
                 previous_execution_id: execution_to_wire(&child.previous),
             };
             match child.undo {
@@ -120,6 +122,7 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
                 End::EncodedFailure(failure) => ChildEnd::Failed(failure),
             },
         },
+        Body::ChildReport(report) => MessageBody::ChildReport(lineage::report(report)?),
         Body::Terminate(terminate) => MessageBody::Terminate {
             output: terminate.output,
             recurse: terminate.recurse,
@@ -169,6 +172,7 @@ fn rewind(child: m::RewindChild, undo: Undo) -> Result<MessageBody, Corrupt> {
         failed: child.failed,
         undo,
         reopen: child.reopen,
+        drop_kept_events: child.drop_kept_events,
     })))
 }
 

@@ -114,6 +114,7 @@ fn state_to_wire(state: &PartitionState) -> wire::PartitionState {
         tombstones: state.tombstones,
         seal: (state.seal != Seal::Open).then(|| backup_state::seal_to_wire(state.seal)),
         upload: state.upload.as_ref().map(backup_state::mark_to_wire),
+        horizon: super::horizon_to_wire(&state.horizon),
     }
 }
 
@@ -148,6 +149,7 @@ fn state(state: wire::PartitionState) -> Result<PartitionState, Corrupt> {
         tombstones: state.tombstones,
         seal: backup_state::seal(state.seal.unwrap_or_default())?,
         upload: state.upload.map(backup_state::mark),
+        horizon: super::horizon_from_wire(state.horizon)?,
     })
 }
 
@@ -270,6 +272,7 @@ mod tests {
             (FeatureLevel::V0_3, wire::FeatureLevel::V03),
             (FeatureLevel::V0_4, wire::FeatureLevel::V04),
             (FeatureLevel::V0_5, wire::FeatureLevel::V05),
+            (FeatureLevel::V0_6, wire::FeatureLevel::V06),
         ] {
             assert_eq!(level_to_wire(known), i32::from(number));
             assert_eq!(level(number.into()).ok(), Some(known));

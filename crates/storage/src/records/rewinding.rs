@@ -42,6 +42,7 @@ pub(super) fn command_to_wire(
                 drop_events: it.drop_events,
             }),
             reopen: options.reopen,
+            drop_kept_events: options.drop_kept_events,
             if_execution_id: options.if_execution.as_ref().map(execution_to_wire),
         }),
     }
@@ -64,6 +65,7 @@ pub(super) fn with_options(rewind: c::RewindWith) -> Result<Command, Corrupt> {
             drop_events: it.drop_events,
         }),
         reopen: rewind.reopen,
+        drop_kept_events: rewind.drop_kept_events,
         if_execution: rewind.if_execution_id.as_ref().map(execution).transpose()?,
     };
     Ok(Command::RewindWith {
@@ -79,6 +81,7 @@ pub(super) fn handover_to_wire(handover: &Handover) -> wire::Handover {
         execution_id: execution_to_wire(&it.execution),
         encoded_event: it.event.clone(),
         encoded_result: it.result.clone(),
+        follows_termination: it.follows_termination,
         awaits: it.awaits.as_ref().map(|key| match key {
             ResultKey::Activity(id) => Awaits::TaskId(*id),
             ResultKey::Call(id) => Awaits::RequestId(text_to_wire(id)),
@@ -102,6 +105,7 @@ pub(super) fn handover(handover: wire::Handover) -> Result<Box<Handover>, Corrup
             },
             event: it.encoded_event,
             result: it.encoded_result,
+            follows_termination: it.follows_termination,
         })
     };
     let calls = handover.unchecked_calls.iter();

@@ -66,6 +66,7 @@ fn tags() -> Option<Arc<Tags>> {
 
 fn parent() -> Option<Arc<ParentLink>> {
     Some(Arc::new(ParentLink {
+        origin: None,
         instance: InstanceId::trusted("parent"),
         execution: execution(2),
         task_id: -4,
@@ -186,6 +187,7 @@ pub(crate) fn instance() -> Instance {
         replay_pending: false,
         late_events: Default::default(),
         handover: None,
+        lineage: None,
         answered: 0,
         dialect: Dialect::Portable,
     }
@@ -253,6 +255,49 @@ pub(crate) fn instance_with_rewinds() -> Instance {
     }
 }
 
+/// Returns a child that has continued as new, and has taken the ID of an instance with an open child.
+pub(crate) fn instance_with_lineage() -> Instance {
+    use longhaul_engine::lineage::{Detached, DetachedState, Lineage, Replaced};
+    let link = |origin| {
+        parent().map(|it| {
+            Arc::new(ParentLink {
+                origin: Some(origin),
+                ..(*it).clone()
+            })
+        })
+    };
+    let states = [
+        DetachedState::Running,
+        DetachedState::Reported,
+        DetachedState::Closed,
+    ];
+    let detached = states.map(|state| Detached {
+        instance: InstanceId::trusted("child"),
+        execution: execution(4),
+        state,
+    });
+    let lineage = Lineage {
+        origin: Some(execution(4)),
+        detached: longhaul_engine::lists::Map {
+            inline: (2..).zip(detached).collect(),
+            spilled: 6,
+        },
+        open: 7,
+        is_reported_open: true,
+        replaced: vec![Replaced {
+            origin: execution(5),
+            parent: link(execution(3)).expect("it has one"),
+            seqs: 1..3,
+            open: 1,
+        }],
+    };
+    Instance {
+        parent: link(execution(2)),
+        lineage: Some(Box::new(lineage)),
+        ..plain_instance()
+    }
+}
+
 /// Returns a rewound instance that has yet to take over work.
 pub(crate) fn instance_with_handover() -> Instance {
     let withdrawn = |awaits, result| Withdrawn {
@@ -260,6 +305,7 @@ pub(crate) fn instance_with_handover() -> Instance {
         awaits,
         event: event("action"),
         result,
+        follows_termination: false,
     };
     let handover = Handover {
         unchecked_calls: ["a".into(), "b".into()].into(),
@@ -323,6 +369,7 @@ pub(crate) fn plain_instance() -> Instance {
         replay_pending: false,
         late_events: Default::default(),
         handover: None,
+        lineage: None,
         answered: 0,
         dialect: Dialect::Portable,
     }
@@ -456,6 +503,7 @@ pub(crate) fn partition_row() -> PartitionRow {
             level: longhaul_engine::FeatureLevel::V0_2,
             seal: Default::default(),
             upload: None,
+            horizon: Default::default(),
             purges_blobs: Default::default(),
             tombstones: 0,
         },
@@ -509,6 +557,7 @@ fn rewind_child(undo: Undo) -> RewindChild {
         failed: true,
         undo,
         reopen: false,
+        drop_kept_events: false,
     }
 }
 
@@ -598,6 +647,15 @@ pub(crate) fn messages() -> Vec<(&'static str, Message)> {
             MessageBody::CheckInstance {
                 entity: longhaul_types::InstanceId::trusted("@longhaul.cron@nightly"),
             },
+        ),
+        (
+            "message-child-report",
+            MessageBody::ChildReport(Box::new(longhaul_engine::message::ChildReport {
+                child: InstanceId::trusted("child"),
+                execution: execution(2),
+                seq: 5,
+                open_under: Some(execution(3)),
+            })),
         ),
         ("message-check-call", MessageBody::CheckCall(checked_call())),
         (

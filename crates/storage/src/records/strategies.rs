@@ -1,6 +1,7 @@
 //! Strategies for property tests, which generate values of each recorded type.
 
 mod commands;
+mod lineage;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use longhaul_engine::entity::{
     RecentRequest, Scheduled,
 };
 use longhaul_engine::history::History;
+use longhaul_engine::horizon::{Horizon, Setback};
 use longhaul_engine::instance::{
     Activity, Child, Dialect, Handover, Hold, InboxKind, InboxMessage, Instance, ParentLink,
     ResultKey, SectionLocks, Status, Tags, Timer, Withdrawn,
@@ -98,16 +100,23 @@ fn any_parent() -> impl Strategy<Value = Option<Arc<ParentLink>>> {
         any::<i32>(),
         any::<u64>(),
         any_bytes(),
+        option::of("[a-z]{0,2}"),
     );
-    option::of(parts.prop_map(|(instance, execution, task_id, seq, info)| {
-        Arc::new(ParentLink {
-            instance,
-            execution,
-            task_id,
-            seq,
-            info,
-        })
-    }))
+    option::of(
+        parts.prop_map(|(instance, execution, task_id, seq, info, origin)| {
+            Arc::new(ParentLink {
+                origin: origin.map(|it| match it.is_empty() {
+                    true => execution.clone(),
+                    false => ExecutionId::new(it),
+                }),
+                instance,
+                execution,
+                task_id,
+                seq,
+                info,
+            })
+        }),
+    )
 }
 
 prop_compose! {
@@ -213,6 +222,7 @@ fn any_level() -> impl Strategy<Value = FeatureLevel> {
         FeatureLevel::V0_3,
         FeatureLevel::V0_4,
         FeatureLevel::V0_5,
+        FeatureLevel::V0_6,
     ])
 }
 
@@ -263,7 +273,7 @@ prop_compose! {
         inbox in queue_of(any_inbox_message()),
         activities in map_of(any_activity()),
         timers in map_of(any_timer()),
-        children in map_of(any_child()),
+        (children, lineage) in (map_of(any_child()), option::of(lineage::any_lineage())),
         (locks, handover) in (btree_map(any_text(), any_locks(), 0..3), option::of(any_handover())),
         (history, rewinds, rewound, replay_pending) in
             (any_history(), option::of(any_rewinds()), any::<bool>(), any::<bool>()),
@@ -274,7 +284,7 @@ prop_compose! {
             completed_at, scheduled_start, turn_started_at, input, output, failure, custom_status,
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
             inbox, activities, timers, children, locks, history, rewinds, rewound, replay_pending,
-            answered, dialect, handover,
+            answered, dialect, handover, lineage,
             late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }
     }
@@ -371,18 +381,21 @@ fn any_rewind_child() -> impl Strategy<Value = RewindChild> {
     let rest = (
         any_execution(),
         any::<Option<i32>>(),
-        any::<(bool, bool)>(),
+        any::<(bool, bool, bool)>(),
         any_undo(),
     );
     (payload(), any_creation(), rest).prop_map(
-        |(reason, creation, (previous, previous_task_id, (failed, reopen), undo))| RewindChild {
-            reason,
-            creation,
-            previous,
-            previous_task_id,
-            failed,
-            undo,
-            reopen,
+        |(reason, creation, (previous, previous_task_id, (failed, reopen, drops), undo))| {
+            RewindChild {
+                reason,
+                creation,
+                previous,
+                previous_task_id,
+                failed,
+                undo,
+                reopen,
+                drop_kept_events: drops,
+            }
         },
     )
 }
@@ -407,13 +420,22 @@ fn any_handover() -> impl Strategy<Value = Box<Handover>> {
         any::<i32>().prop_map(ResultKey::Activity),
         any_text().prop_map(ResultKey::Call),
     ];
-    let withdrawn = (any_execution(), option::of(key), any_bytes(), payload());
-    let withdrawn = withdrawn.prop_map(|(execution, awaits, event, result)| Withdrawn {
-        execution,
-        awaits,
-        event,
-        result,
-    });
+    let withdrawn = (
+        any_execution(),
+        option::of(key),
+        any_bytes(),
+        payload(),
+        any::<bool>(),
+    );
+    let withdrawn = withdrawn.prop_map(
+        |(execution, awaits, event, result, follows_termination)| Withdrawn {
+            execution,
+            awaits,
+            event,
+            result,
+            follows_termination,
+        },
+    );
     (vec(any_text(), 0..3), vec(withdrawn, 0..3)).prop_map(|(calls, withdrawn)| {
         Box::new(Handover {
             unchecked_calls: calls.into_iter().collect(),
@@ -469,6 +491,7 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         (any_execution(), any_bytes())
             .prop_map(|(execution, event)| MessageBody::Answer { execution, event }),
         any_section().prop_map(MessageBody::LockGranted),
+        lineage::any_report().prop_map(MessageBody::ChildReport),
         any_instance_key().prop_map(|key| MessageBody::CheckInstance { entity: key.id }),
         (any_checked_call(), any::<Option<bool>>()).prop_map(|(call, reply)| match reply {
             None => MessageBody::CheckCall(call),
@@ -530,6 +553,17 @@ fn any_upload_mark() -> impl Strategy<Value = UploadMark> {
     })
 }
 
+fn any_horizon() -> impl Strategy<Value = Horizon> {
+    let setback = (any::<u32>(), any_timestamp()).prop_map(|(era, to)| Setback { era, to });
+    let parts = (any_timestamp(), any::<u32>(), vec(setback, 0..3));
+    let advanced = parts.prop_map(|(closed, era, setbacks)| Horizon {
+        closed: Some(closed),
+        era,
+        setbacks,
+    });
+    option::of(advanced).prop_map(Option::unwrap_or_default)
+}
+
 pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
     let numbers = || btree_map(any_partition(), any::<u64>(), 0..3);
     let part = (any_partition(), any::<u64>())
@@ -558,11 +592,18 @@ pub(crate) fn any_partition_row() -> impl Strategy<Value = PartitionRow> {
                     tombstones,
                     seal: Seal::Open,
                     upload: None,
+                    horizon: Horizon::default(),
                 }
             },
         );
-    let state = (state, any_seal(), option::of(any_upload_mark()));
-    let state = state.prop_map(|(state, seal, upload)| PartitionState {
+    let state = (
+        state,
+        any_seal(),
+        option::of(any_upload_mark()),
+        any_horizon(),
+    );
+    let state = state.prop_map(|(state, seal, upload, horizon)| PartitionState {
+        horizon,
         seal,
         upload,
         ..state

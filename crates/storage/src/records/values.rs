@@ -150,6 +150,12 @@ pub(super) fn tags(tags: Option<wire::Tags>) -> Option<Arc<Tags>> {
 
 pub(super) fn parent_to_wire(parent: Option<&Arc<ParentLink>>) -> Option<wire::ParentLink> {
     parent.map(|parent| wire::ParentLink {
+        origin_execution_id: parent.origin.as_ref().map(|origin| {
+            match *origin == parent.execution {
+                true => Bytes::new(),
+                false => execution_to_wire(origin),
+            }
+        }),
         instance_id: instance_id_to_wire(&parent.instance),
         execution_id: execution_to_wire(&parent.execution),
         task_id: parent.task_id,
@@ -162,9 +168,17 @@ pub(super) fn parent(parent: Option<wire::ParentLink>) -> Result<Option<Arc<Pare
     let Some(parent) = parent else {
         return Ok(None);
     };
+    let started_by = execution(&parent.execution_id)?;
+    let origin = parent
+        .origin_execution_id
+        .map(|origin| match origin.is_empty() {
+            true => Ok(started_by.clone()),
+            false => execution(&origin),
+        });
     Ok(Some(Arc::new(ParentLink {
         instance: instance_id(&parent.instance_id)?,
-        execution: execution(&parent.execution_id)?,
+        origin: origin.transpose()?,
+        execution: started_by,
         task_id: parent.task_id,
         seq: parent.seq,
         info: parent.encoded_info,

@@ -252,6 +252,23 @@ impl QuerySnapshot {
         Ok(count)
     }
 
+    /// Returns the instances with these keys. Their payloads may be missing.
+    ///
+    /// # Errors
+    /// [`TableFault`] if rows cannot be read.
+    pub fn outlines(
+        &self,
+        keys: impl IntoIterator<Item = InstanceKey>,
+    ) -> Result<Vec<InstanceView>, TableFault> {
+        let mut views = Vec::new();
+        for key in keys {
+            let record = self.record(&key, false)?;
+            let instance = record.as_ref().and_then(|(it, _)| it.as_instance());
+            views.extend(instance.map(|it| InstanceView::of(&key, it).in_short()));
+        }
+        Ok(views)
+    }
+
     /// Returns a record or its outline, and the number of bytes that were read from the rows for it.
     fn record(
         &self,

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_http_types::{ScheduleStatus, Time};
+use longhaul_http_types::{JsonPart, ScheduleStatus, Time};
 use serde_json::{Map, Value};
 
 /// Maximum length of a schedule ID. The IDs of its runs add up to 34 characters.
@@ -83,7 +83,10 @@ impl Interval {
             // Older releases of the Python SDK stored the value itself instead of its text.
             input: settings.get("orchestrationinput").map(|input| match input {
                 Value::String(text) if legacy_seconds.is_none() => text.clone(),
-                value => value.to_string(),
+                _ => JsonPart::of(json)
+                    .find(|name| normalized(name) == "scheduleconfiguration")
+                    .find(|name| normalized(name) == "orchestrationinput")
+                    .text(),
             }),
             instance_id: settings.owned("orchestrationinstanceid"),
             version: settings.owned("orchestrationversion"),
@@ -119,6 +122,15 @@ impl Interval {
             (Some(Sdk::Python) | None, 0) => due.in_id(schedule, ""),
             (Some(Sdk::Python) | None, micros) => due.in_id(schedule, &format!(".{micros:06}")),
         }
+    }
+
+    /// Returns the instance ID of the most recent run that was due at `time` or before, if there was no pause or change since.
+    pub(super) fn run_before(&self, schedule: &str, time: Time) -> Option<String> {
+        let (last, period) = (self.last_run_at?, self.period()?);
+        let since = super::timestamp(last.time).since(super::timestamp(time));
+        let steps = u32::try_from(since.as_nanos().div_ceil(period.as_nanos())).ok()?;
+        let time = last.time.minus(period.checked_mul(steps)?);
+        Some(self.run_id(schedule, LocalTime { time, ..last }))
     }
 
     pub(super) fn recent_runs(&self, schedule: &str, count: usize) -> Vec<String> {
@@ -219,18 +231,18 @@ fn status(value: Option<&Value>) -> ScheduleStatus {
 /// A JSON object whose field names are compared without case and underscores.
 struct Fields(Map<String, Value>);
 
+fn normalized(name: &str) -> String {
+    name.replace('_', "").to_ascii_lowercase()
+}
+
 impl Fields {
     fn of(value: Value) -> Option<Self> {
         let Value::Object(fields) = value else {
             return None;
         };
         let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
-        let normalized = |(mut name, value): (String, Value)| {
-            name.retain(|it| it != '_');
-            name.make_ascii_lowercase();
-            (name, value)
-        };
-        Some(Self(fields.map(normalized).collect()))
+        let fields = fields.map(|(name, value)| (normalized(&name), value));
+        Some(Self(fields.collect()))
     }
 
     fn get(&self, name: &str) -> Option<&Value> {
@@ -369,5 +381,12 @@ mod tests {
         for state in ["1", "{}", "not json", r#"{"ScheduleConfiguration":null}"#] {
             assert_eq!(Interval::parse(state.as_bytes()), None, "{state}");
         }
+    }
+
+    #[test]
+    fn an_input_that_is_stored_as_a_value_keeps_its_numbers() {
+        let state = br#"{"schedule_configuration":{"interval_seconds":60,"orchestration_input":[25000000000000000001]}}"#;
+        let input = Interval::parse(state).and_then(|it| it.input);
+        assert_eq!(input.as_deref(), Some("[25000000000000000001]"));
     }
 }

@@ -1,14 +1,16 @@
 //! Finds the reasons why a schedule doesn't start its runs as intended.
 //!
-//! The state of a healthy schedule is usually enough to tell. [`Check`] says which other facts the caller has to read.
+//! The state of a schedule is not enough to tell. [`Check`] says which other facts the caller has to read.
 
 use std::time::Duration;
 
-use longhaul_cron::{Gap, GapReason};
-use longhaul_engine::InstanceView;
+use longhaul_cron::{Gap, GapReason, Overlap};
 use longhaul_engine::entity::{FailureCount, Failures};
 use longhaul_engine::history::failure::innermost;
-use longhaul_http_types::{Phrase, ScheduleProblem, ScheduleProblemKind, ScheduleStatus, phrase};
+use longhaul_engine::{InstanceView, Status};
+use longhaul_http_types::{
+    Phrase, ScheduleProblem, ScheduleProblemKind, ScheduleStatus, Time, phrase,
+};
 use longhaul_types::{InstanceId, Timestamp, excerpt};
 
 use super::{Interval, Kind, SCHEDULE_ID_CHARS_MAX, State, Stored, timestamp};
@@ -16,6 +18,9 @@ use crate::format;
 
 /// How long missed runs are reported.
 const MISSED_WINDOW: Duration = Duration::from_secs(3_600);
+
+/// How long dropped runs are reported, unless a backfill makes up for them.
+const DROPPED_WINDOW: Duration = Duration::from_secs(24 * 3_600);
 
 /// Assumed maximum difference between the clocks of a worker and the server.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
@@ -52,6 +57,15 @@ pub struct Mailbox<'a> {
     pub failures: &'a Failures,
 }
 
+/// The runs that a check reads, as their IDs or as the instances that exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Runs<T> {
+    /// The run that may explain why later ones were skipped or missed.
+    pub blocker: Option<T>,
+    /// A recent run that should have begun by now.
+    pub sample: Option<T>,
+}
+
 impl Check<'_> {
     /// Returns whether [`Check::problems`] needs the schedule's [`Mailbox`].
     #[must_use]
@@ -59,9 +73,27 @@ impl Check<'_> {
         self.is_active() && self.schedule.backlog == 0 && self.delay().is_some()
     }
 
-    /// Returns the run that [`Check::problems`] needs, if any.
+    /// Returns the runs that [`Check::problems`] needs.
     #[must_use]
-    pub fn needed_run(&self) -> Option<InstanceId> {
+    pub fn needed_runs(&self) -> Runs<InstanceId> {
+        Runs {
+            blocker: self.blocker(),
+            sample: self.sample(),
+        }
+    }
+
+    fn sample(&self) -> Option<InstanceId> {
+        let due = Time::new(self.now.seconds, self.now.nanos).minus(self.patience);
+        let id = match &self.schedule.state {
+            _ if !self.is_active() => None,
+            State::Cron(it) => it.run_to_begin(timestamp(due).into()),
+            State::Interval(it) => it.run_before(self.schedule.id(), due),
+            State::External => None,
+        };
+        InstanceId::parse(&id?).ok()
+    }
+
+    fn blocker(&self) -> Option<InstanceId> {
         let id = match &self.schedule.state {
             _ if !self.is_active() => return None,
             State::Cron(it) => current_overlap(it)?.0.to_owned(),
@@ -75,25 +107,31 @@ impl Check<'_> {
         InstanceId::parse(&id).ok()
     }
 
-    /// Returns the problems, most serious first. `run` is the instance that [`Check::needed_run`] names, if it exists.
+    /// Returns the problems, most serious first.
     #[must_use]
     pub fn problems(
         &self,
         mailbox: Option<Mailbox<'_>>,
-        run: Option<&InstanceView>,
+        runs: &Runs<InstanceView>,
     ) -> Vec<ScheduleProblem> {
+        let run = runs.blocker.as_ref();
+        let pending = runs.sample.as_ref().and_then(|run| self.pending(run));
         let open_run = run.filter(|it| !it.status.is_terminal());
         let problems = match &self.schedule.state {
             _ if !self.is_active() => Vec::new(),
             State::Cron(it) => vec![
                 self.ahead(it),
                 self.late(mailbox).or_else(|| self.unanswered(it)),
+                pending,
+                self.dropped(it),
+                self.behind(it, runs.sample.as_ref()),
                 open_run.and_then(|_| self.overlapping(it)),
                 self.outage(it),
             ],
             State::Interval(it) => vec![
                 self.late(mailbox),
                 self.invalid_run_id(it),
+                pending,
                 open_run.and_then(|run| self.id_in_use(it, run)),
                 run.and_then(|run| self.started_late(it, run)),
             ],
@@ -223,11 +261,63 @@ impl Check<'_> {
         Some(problem(ScheduleProblemKind::CannotStart, what, advice))
     }
 
+    fn pending(&self, run: &InstanceView) -> Option<ScheduleProblem> {
+        let age = self.now.since(run.created_at);
+        if run.status != Status::Pending || age <= self.patience {
+            return None;
+        }
+        let (name, run) = (Phrase::name(&run.name), Phrase::name(run.key.id.as_str()));
+        let what = phrase!(
+            "the runs of schedule {id} do not begin: {run} has waited {age} for a worker to run {name}",
+            id = self.id(),
+            run,
+            age = format::duration(age),
+            name,
+        );
+        let advice = phrase!(
+            "check that a connected worker has the orchestration {name}; `longhaul instance why {run} --hub {hub}` shows what the run is waiting for",
+            name,
+            run,
+            hub = Phrase::name(self.hub),
+        );
+        Some(problem(ScheduleProblemKind::RunsPending, what, advice))
+    }
+
+    /// Reports a queue whose first run is late. `current` is the run that it waits for.
+    fn behind(
+        &self,
+        cron: &longhaul_cron::Schedule,
+        current: Option<&InstanceView>,
+    ) -> Option<ScheduleProblem> {
+        let delay = self.now.since(cron.late_since()?.into());
+        if delay <= self.patience {
+            return None;
+        }
+        let what = phrase!(
+            "schedule {id} is {delay} behind, with {runs} queued",
+            id = self.id(),
+            delay = format::duration(delay),
+            runs = format::count(cron.queued().count() as u64, "run", "runs"),
+        );
+        let stuck = current.filter(|it| !it.status.is_terminal());
+        let advice = phrase!(
+            "{why}if only the latest run matters, use `longhaul schedule set {id} --overlap skip --hub {hub}`",
+            why = stuck.map(|run| phrase!(
+                "see what the current run is waiting for with `longhaul instance why {run} --hub {hub}`; ",
+                run = Phrase::name(run.key.id.as_str()),
+                hub = Phrase::name(self.hub),
+            )),
+            id = self.id(),
+            hub = Phrase::name(self.hub),
+        );
+        Some(problem(ScheduleProblemKind::RunsLate, what, advice))
+    }
+
     fn overlapping(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
         let (run, gap) = current_overlap(cron)?;
         let mut problem = self.skipped(format::count(gap.count, "run", "runs"), run);
         problem.advice_parts += phrase!(
-            "; to allow overlapping runs, use `longhaul schedule set {id} --overlap allow --hub {hub}`",
+            "; to run every due time, use `longhaul schedule set {id} --overlap queue --hub {hub}`",
             id = self.id(),
             hub = Phrase::name(self.hub),
         );
@@ -262,17 +352,45 @@ impl Check<'_> {
     }
 
     fn outage(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
-        let is_recent = self.now.since(cron.missed_at?.into()) < MISSED_WINDOW;
-        let gap = cron.gaps.iter().find(|it| it.reason == GapReason::Outage)?;
-        let more = match cron.settings.overlap {
-            longhaul_cron::Overlap::Skip => {
-                "; to catch up on more than one run after an outage, allow overlapping runs"
-            }
-            longhaul_cron::Overlap::Allow => {
-                "; a longer catch-up window starts up to 100 runs after an outage"
-            }
-        };
-        is_recent.then(|| self.missed(gap.count, "during an outage", more))
+        let problem = self.gap(cron, ScheduleProblemKind::RunsMissed, MISSED_WINDOW);
+        problem.filter(|_| cron.settings.overlap == Overlap::Skip)
+    }
+
+    /// Reports the missed runs of a schedule that should run every due time.
+    fn dropped(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+        let problem = self.gap(cron, ScheduleProblemKind::RunsDropped, DROPPED_WINDOW);
+        problem.filter(|_| cron.settings.overlap != Overlap::Skip)
+    }
+
+    /// Reports the latest range of missed runs, if any were missed within the window.
+    fn gap(
+        &self,
+        cron: &longhaul_cron::Schedule,
+        kind: ScheduleProblemKind,
+        window: Duration,
+    ) -> Option<ScheduleProblem> {
+        if self.now.since(cron.missed_at?.into()) >= window {
+            return None;
+        }
+        let gap = cron.gaps.iter().find(|it| it.reason.is_missed())?;
+        let what = phrase!(
+            "schedule {id} missed {runs} {why}",
+            id = self.id(),
+            runs = format::count(gap.count, "run", "runs"),
+            why = match gap.reason {
+                GapReason::Expired => "that waited for longer than the catch-up window",
+                GapReason::QueueFull => "because its queue was full",
+                _ => "during an outage",
+            },
+        );
+        let advice = phrase!(
+            "make up for that with `longhaul schedule backfill {id} --from {from} --to {to} --hub {hub}`",
+            id = self.id(),
+            from = Phrase::value(gap.from),
+            to = Phrase::value(gap.to),
+            hub = Phrase::name(self.hub),
+        );
+        Some(problem(kind, what, advice))
     }
 
     /// Returns whether the schedule has recently jumped over due times. A pause or an update looks the same.
@@ -291,22 +409,19 @@ impl Check<'_> {
         let count = u64::try_from(delay.as_nanos() / interval.period()?.as_nanos()).ok()?;
         let is_recent = self.now.since(run.created_at) < MISSED_WINDOW;
         let is_missed = count > 0 && delay > self.patience && self.may_have_missed(interval);
-        let more = "; a cron schedule does not depend on a worker, and can catch up";
-        (is_missed && is_recent).then(|| self.missed(count, "while no worker ran it", more))
+        (is_missed && is_recent).then(|| self.missed(count))
     }
 
-    fn missed(&self, count: u64, when: &'static str, more: &'static str) -> ScheduleProblem {
+    fn missed(&self, count: u64) -> ScheduleProblem {
         let what = phrase!(
-            "schedule {id} missed {runs} {when}",
+            "schedule {id} missed {runs} while no worker ran it",
             id = self.id(),
             runs = format::count(count, "run", "runs"),
-            when,
         );
         let advice = phrase!(
-            "if you need an extra run, start it with `longhaul schedule run {id} --hub {hub}`{more}",
+            "if you need an extra run, start it with `longhaul schedule run {id} --hub {hub}`; a cron schedule does not depend on a worker, and can catch up",
             id = self.id(),
             hub = Phrase::name(self.hub),
-            more,
         );
         problem(ScheduleProblemKind::RunsMissed, what, advice)
     }
@@ -328,7 +443,7 @@ impl Check<'_> {
 fn current_overlap(cron: &longhaul_cron::Schedule) -> Option<(&str, &Gap)> {
     let gap = cron.gaps.front()?;
     let is_current = cron.runs.front().is_none_or(|last| *last < gap.to)
-        && cron.settings.overlap == longhaul_cron::Overlap::Skip
+        && cron.settings.overlap == Overlap::Skip
         && cron.next_run_at.is_some();
     match &gap.reason {
         GapReason::Overlap(run) if is_current => Some((run, gap)),

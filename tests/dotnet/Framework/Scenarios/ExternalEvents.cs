@@ -1,3 +1,5 @@
+using Grpc.Core;
+
 namespace Longhaul.Scenarios;
 
 public sealed class ExternalEvents(Server server)
@@ -50,12 +52,13 @@ public sealed class ExternalEvents(Server server)
     }
 
     [Fact]
-    public async Task An_event_for_a_missing_orchestration_is_dropped()
+    public async Task An_event_for_a_missing_orchestration_is_rejected()
     {
         await using var hub = new Hub(server);
 
-        await hub.Raise("missing", "approval", "yes");
+        var error = await Assert.ThrowsAsync<RpcException>(() => hub.Raise("missing", "approval", "yes"));
 
+        Assert.Equal(StatusCode.NotFound, error.StatusCode);
         Assert.Null(await hub.Client.GetOrchestrationStateAsync("missing"));
     }
 }

@@ -13,6 +13,9 @@ import (
 
 const reused = api.InstanceID("reused")
 
+// usual lists the statuses that the SDK's own tests put into a policy.
+var usual = []api.OrchestrationStatus{api.RUNTIME_STATUS_RUNNING, api.RUNTIME_STATUS_COMPLETED, api.RUNTIME_STATUS_PENDING}
+
 // echoes is an orchestrator that answers its input, "hold" not before an event.
 func echoes(ctx *task.OrchestrationContext) (any, error) {
 	var text string
@@ -63,11 +66,12 @@ func TestWithoutAPolicyACompletedIDIsFree(t *testing.T) {
 	hub.JSON("second output", hub.Run("echo", api.WithInstanceID(reused), api.WithInput("new")), "new")
 }
 
-func TestErrorPolicyWithoutStatusesRefusesEveryID(t *testing.T) {
+func TestErrorPolicyRefusesEveryID(t *testing.T) {
 	for name, arrange := range map[string]func(*testing.T) *support.Hub{"running": held, "completed": over} {
 		t.Run(name, func(t *testing.T) {
 			hub := arrange(t)
 			hub.Refused("a second start", again(hub, api.REUSE_ID_ACTION_ERROR), codes.AlreadyExists)
+			hub.Refused("a start that lists the status", again(hub, api.REUSE_ID_ACTION_ERROR, usual...), codes.AlreadyExists)
 		})
 	}
 }
@@ -76,6 +80,8 @@ func TestPolicyThatDoesNotNameTheStatusRefuses(t *testing.T) {
 	hub := over(t)
 	hub.Refused("a second start",
 		again(hub, api.REUSE_ID_ACTION_TERMINATE, api.RUNTIME_STATUS_FAILED), codes.AlreadyExists)
+	hub.Refused("a start that ignores other statuses",
+		again(hub, api.REUSE_ID_ACTION_IGNORE, api.RUNTIME_STATUS_FAILED), codes.AlreadyExists)
 	hub.JSON("output", hub.State(reused).SerializedOutput, "old")
 }
 
@@ -83,26 +89,21 @@ func TestTerminatePolicyReplacesAnInstance(t *testing.T) {
 	for name, arrange := range map[string]func(*testing.T) *support.Hub{"running": held, "completed": over} {
 		t.Run(name, func(t *testing.T) {
 			hub := arrange(t)
-			hub.Must(again(hub, api.REUSE_ID_ACTION_TERMINATE, api.RUNTIME_STATUS_RUNNING,
-				api.RUNTIME_STATUS_COMPLETED, api.RUNTIME_STATUS_PENDING, api.RUNTIME_STATUS_TERMINATED))
+			hub.Must(again(hub, api.REUSE_ID_ACTION_TERMINATE, usual...))
 			hub.JSON("output", hub.Completed(reused), "new")
 		})
 	}
 }
 
-// The action of this SDK's policy is a field that the contract has given up since; what counts is the list. A list
-// without TERMINATED cannot end a running instance, and the instance goes on.
-func TestPolicyWithoutTerminatedSparesARunningInstance(t *testing.T) {
-	for name, action := range map[string]api.CreateOrchestrationAction{
-		"terminate": api.REUSE_ID_ACTION_TERMINATE, "ignore": api.REUSE_ID_ACTION_IGNORE,
-	} {
-		t.Run(name, func(t *testing.T) {
-			hub := held(t)
-			err := again(hub, action, api.RUNTIME_STATUS_RUNNING,
-				api.RUNTIME_STATUS_COMPLETED, api.RUNTIME_STATUS_PENDING)
-			hub.Refused("a second start", err, codes.InvalidArgument)
-			hub.Raise(reused, "word", "")
-			hub.JSON("output", hub.Completed(reused), "hold")
-		})
-	}
+func TestIgnorePolicySucceedsAndKeepsARunningInstance(t *testing.T) {
+	hub := held(t)
+	hub.Must(again(hub, api.REUSE_ID_ACTION_IGNORE, usual...))
+	hub.Raise(reused, "word", "")
+	hub.JSON("output", hub.Completed(reused), "hold")
+}
+
+func TestIgnorePolicySucceedsAndKeepsACompletedInstance(t *testing.T) {
+	hub := over(t)
+	hub.Must(again(hub, api.REUSE_ID_ACTION_IGNORE, usual...))
+	hub.JSON("output", hub.Completed(reused), "old")
 }

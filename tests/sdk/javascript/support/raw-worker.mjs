@@ -64,6 +64,14 @@ export class RawWorker {
     return this.answerTurn(turn, actions.newCompleteOrchestrationAction(id, COMPLETED, JSON.stringify(output)));
   }
 
+  /** Answers an activity with its result. */
+  answerActivity({ request, token }, result) {
+    return this.#call("completeActivityTask", build(pb.ActivityResponse, {
+      instanceid: request.getOrchestrationinstance().getInstanceid(), taskid: request.getTaskid(), completiontoken: token,
+      result: text(JSON.stringify(result)),
+    }));
+  }
+
   /** Answers a batch: the state afterwards, undefined for none, and one result for each operation done. */
   answerBatch({ token }, { state, results = [], ...fields }) {
     return this.#call("completeEntityTask", build(pb.EntityBatchResult, {

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import timedelta
 
+import grpc
 import pytest
 from durabletask import entities, task
 from durabletask.internal import orchestrator_service_pb2 as pb
@@ -251,17 +252,20 @@ def test_a_rewind_delivers_the_events_that_were_sent_after_the_failure(nodes: li
     hub.client.raise_orchestration_event("late", "entry", data="sdk")
     assert "--keep-for-rewind" in api.refused("orchestrations/late/raise-event", name="entry", input="no")
     assert "2 kept for a rewind" in nodes[2].prints("""instance raise-event late entry --input '"cli"' --keep-for-rewind""")
-    for _ in range(17):
-        hub.client.raise_orchestration_event("late", "entry", data="x" * 1_000_000)
-    assert "at most" in api.refused("orchestrations/late/raise-event", name="entry", input="end", keepForRewind=True)
-    assert api.get("orchestrations/late")["lateEvents"] == {"kept": 18, "dropped": 2}
+    large = "x" * 1_000_000
+    for _ in range(16):
+        hub.client.raise_orchestration_event("late", "entry", data=large)
+    too_many = pb.RaiseEventRequest(instanceId="late", name="entry")
+    too_many.input.value = large
+    hub.refused("RaiseEvent", too_many, grpc.StatusCode.RESOURCE_EXHAUSTED)
+    assert "at most" in api.refused("orchestrations/late/raise-event", name="entry", input=large, keepForRewind=True)
+    assert api.get("orchestrations/late")["lateEvents"] == {"kept": 18, "names": {"entry": 18}}
     for node in nodes:
-        assert "18 kept for a rewind, 2 dropped" in node.prints("instance get late")
-    plan = nodes[2].prints("instance rewind late --dry-run")
-    assert "18 late events will be delivered" in plan and "dropped over the limit: 2" in plan
+        assert "18 kept for a rewind: entry (18)" in node.prints("instance get late")
+    assert "18 late events will be delivered: entry (18)" in nodes[2].prints("instance rewind late --dry-run")
 
     is_fixed.set()
-    nodes[0].prints("instance rewind late")
+    assert "18 late events delivered: entry (18)" in nodes[0].prints("instance rewind late")
     api.post("orchestrations/late/raise-event", name="entry", input="end", keepForRewind=True)
     assert hub.completed("late") == ["sdk", "cli", *["xxx"] * 16]
 

@@ -25,6 +25,9 @@ def drop_first_signal(server: Server) -> None:
         failure = pb.TaskFailureDetails(errorType="JsonException", errorMessage=MESSAGE)
         for _ in range(3):
             worker.commit(worker.batch(ENTITY), failureDetails=failure)
+        eventually(lambda: "holding a signal" in server.log.read_text(), what="a hold")
+        assert server.cli(f"longhaul entity retry {ENTITY} --no-hold").returncode == 0
+        worker.commit(worker.batch(ENTITY), failureDetails=failure)
         eventually(lambda: "a signal was dropped" in server.log.read_text(), what="a warning")
     finally:
         hub.close()

@@ -1,4 +1,4 @@
-"""An entity loses no signal unseen: the command line, health, the overview and the metrics show its failures."""
+"""An entity holds a signal that it cannot apply, and the command line, health, the overview and the metrics show its failures."""
 
 import json
 import re
@@ -38,7 +38,7 @@ def test_a_conversation_that_outgrows_the_limit_is_explained_and_goes_on_with_a_
 
     def finding() -> Any:
         findings = json.loads(own_server.cli("longhaul cluster health -o json").stdout).get("findings", [])
-        return next((it for it in findings if it["kind"] == "signals-dropped"), None)
+        return next((it for it in findings if it["kind"] == "work-held"), None)
 
     hub = Hub(own_server.address)
     try:
@@ -47,21 +47,26 @@ def test_a_conversation_that_outgrows_the_limit_is_explained_and_goes_on_with_a_
         eventually(lambda: '"nearLimit": true' in printed(own_server, "longhaul entity list -o json"), what="a warning")
         eventually(lambda: "878.9 KiB of 1.0 MiB, nearly full" in printed(own_server, "longhaul entity list"), what="a warning")
         hub.signal("@chat@ann", "say", '"b"')
-        dropped = eventually(lambda: entity(own_server, "@chat@ann").get("dropped"), what="a dropped signal")
-        assert (dropped["count"], dropped["lastOperation"], runs) == (1, "say", ["a", "b"])
-        assert "entityState has 1800002 bytes" in dropped["lastError"]["message"]
-        assert "entityState has 1800002 bytes" in printed(own_server, "longhaul entity get @chat@ann")
-
-        why, raise_limit = re.findall(r"`(longhaul [^`]+)`", eventually(finding, what="a finding", every=0.2)["advice"])
-        assert "1 signal was dropped" in printed(own_server, why)
+        [why] = re.findall(r"`(longhaul [^`]+)`", eventually(finding, what="a finding", every=0.2)["advice"])
+        explanation = printed(own_server, why)
+        assert "entityState has 1800002 bytes" in explanation and runs == ["a", "b"]
+        rejected = own_server.cli("longhaul entity signal @chat@ann say --input 1")
+        assert rejected.returncode != 0 and "an earlier one is held" in rejected.stderr
         assert own_server.cli("longhaul cluster wait --timeout 30s").returncode == 0
+
+        raise_limit = re.findall(r"`(longhaul [^`]+)`", explanation)[0]
+        printed(own_server, raise_limit.replace("SIZE", "2MiB"))
+        eventually(lambda: entity(own_server, "@chat@ann")["size"]["bytes"] == 1_800_002, what="the second message")
+
+        hub.signal("@chat@ann", "say", '"c"')
+        eventually(lambda: "2700002" in own_server.cli(why).stdout, what="another hold", every=0.2)
+        [give_up] = re.findall(r"`(longhaul [^`]+--no-hold[^`]*)`", printed(own_server, why))
+        printed(own_server, give_up)
+        dropped = eventually(lambda: entity(own_server, "@chat@ann").get("dropped"), what="a dropped signal")
+        assert (dropped["count"], dropped["lastOperation"], runs) == (1, "say", ["a", "b", "b", "c", "c"])
+        assert "1 signal was dropped" in printed(own_server, why)
         series = 'longhaul_entity_signals_dropped_total{hub="default",entity="chat"} 1'
         eventually(lambda: series in page(own_server, "metrics"), what=series, every=0.2)
-
-        printed(own_server, raise_limit.replace("SIZE", "3MiB"))
-        eventually(lambda: not entity(own_server, "@chat@ann")["size"]["nearLimit"], what="the new limit")
-        hub.signal("@chat@ann", "say", '"b"')
-        eventually(lambda: entity(own_server, "@chat@ann")["size"]["bytes"] == 1_800_002, what="the second message")
     finally:
         hub.close()
 

@@ -2,6 +2,7 @@
 
 import json
 
+import grpc
 from durabletask import task
 from support import raw
 from support.hub import Hub
@@ -113,7 +114,7 @@ def test_an_orchestration_may_send_itself_an_event(hub: Hub):
     assert hub.run(selfish) == "to self"
 
 
-def test_events_to_missing_instances_are_dropped(hub: Hub):
+def test_missing_and_finished_instances_fail_a_client_but_not_a_sending_orchestration(hub: Hub):
     def finished(ctx: task.OrchestrationContext, _):
         return "done"
 
@@ -128,7 +129,8 @@ def test_events_to_missing_instances_are_dropped(hub: Hub):
     missing = hub.unique("missing")
     assert hub.run(sender, [gone, missing]) == "sent"
     assert hub.state(missing) is None
-    hub.client.raise_orchestration_event(gone, "item", data=2)
+    late = raw.pb.RaiseEventRequest(instanceId=gone, name="item")
+    assert "is completed" in hub.refused("RaiseEvent", late, grpc.StatusCode.FAILED_PRECONDITION)
     assert "eventRaised" not in raw.kinds(hub.history(gone))
 
 

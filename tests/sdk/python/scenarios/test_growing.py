@@ -82,7 +82,7 @@ def test_the_manual_splits_a_single_node_whose_backup_is_restored(tmp_path: Path
         for name, options, count in [("same", [], before + 2), ("two", ["--partitions", "2"], 2)]:
             copy = Server(tmp_path / name)
             restored.append(copy)
-            subprocess.run([binary(), "restore", tmp_path / "backup", "--data", copy.data, *options], check=True)
+            subprocess.run([binary(), "restore", tmp_path / "backup", "--data", copy.data, "--resume", *options], check=True)
             assert stored_by(copy.start())["default"]["instances"].keys() >= stored["default"]["instances"].keys()
             assert len(copy.partitions()) == count
             hub = Hub(copy.address)

@@ -236,7 +236,7 @@ def test_a_running_orchestration_is_terminated_with_the_given_output(hub: Hub):
     state = hub.ended(instance_id)
     assert state.runtime_status == OrchestrationStatus.TERMINATED
     assert state.get_output() == {"reason": ["enough"]}
-    hub.client.raise_orchestration_event(instance_id, "go")
+    hub.refused("RaiseEvent", pb.RaiseEventRequest(instanceId=instance_id, name="go"), grpc.StatusCode.FAILED_PRECONDITION)
     hub.client.terminate_orchestration(instance_id, output="again")
     assert hub.ended(instance_id).get_output() == {"reason": ["enough"]}
 

@@ -111,8 +111,9 @@ def test_trap_23_a_purged_instance_leaves_no_ghosts(hub: Hub):
     worker.answer(worker.turn(instance_id), raw.schedule_task(1, name, "ghost"),
                   raw.create_timer(2, time.time() + 0.5))
     hub.raise_event(instance_id, "end")
-    worker.answer(worker.turn(instance_id), raw.complete(3))
+    last_turn = worker.turn(instance_id)
     hub.raise_event(instance_id, "ghost")
+    worker.answer(last_turn, raw.complete(3))
     assert hub.purge(instance_id).deletedInstanceCount == 1
     hub.start(name, instance_id=instance_id)
     turn = worker.turn(instance_id)

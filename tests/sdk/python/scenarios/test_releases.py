@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from durabletask import task
 from durabletask.client import OrchestrationStatus
-from support import release_backlog, release_keys
+from support import release_backlog, release_keys, release_logs
 from support.hub import Hub, Program, quick_reconnect
 from support.release_program import program
 from support.release_data import write
@@ -21,7 +21,7 @@ from support.waiting import eventually
 # The recorded clusters have the same ports, so their tests wait for each other.
 pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
 
-OLDER_FORMAT = ("91804ea", "bc21d27f", "d1ca76b6", "53d1c635")  # 0.1.0 to 0.4.0
+OLDER_FORMAT = ("91804ea", "bc21d27f", "d1ca76b6", "53d1c635", "dd2dedfb")  # 0.1.0 to 0.5.0
 
 
 @pytest.mark.parametrize("written", data_directories(), ids=str)
@@ -34,7 +34,7 @@ def test_a_data_directory_of_a_released_version_goes_on(written: DataDirectory, 
 def test_a_backup_of_a_released_version_is_restored_and_goes_on(written: DataDirectory, tmp_path: Path):
     written.unpack(tmp_path)
     restored = tmp_path / "restored"
-    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", restored / "data"], check=True)
+    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", restored / "data", "--resume"], check=True)
     # Backups of 0.2.0 have no keys.
     keys = None if " 0.2.0" in written.described["made_by"] else written.described["keys"]
     _check_data(restored, {**written.described, "nodes": 1, "keys": keys})
@@ -44,6 +44,16 @@ def test_a_backup_of_a_released_version_is_restored_and_goes_on(written: DataDir
 def test_a_data_directory_of_a_released_version_is_split_and_goes_on(written: DataDirectory, tmp_path: Path):
     written.unpack(tmp_path)
     _check_data(tmp_path, {**written.described, "keys": None}, split=True)
+
+
+@pytest.mark.parametrize("recording", release_logs.recordings("*-killed"), ids=release_logs.name_of)
+def test_the_log_of_a_killed_release_is_replayed_with_the_same_result(recording: Path, tmp_path: Path):
+    description = release_logs.unpack(recording, tmp_path)
+    server = Server(tmp_path, nodes=description["nodes"], environment=release_logs.KEEP_INSTANCES)
+    try:
+        release_logs.check(server.start(), description)
+    finally:
+        server.stop()
 
 
 def test_a_data_directory_for_later_versions_goes_on_with_this_one(tmp_path: Path):
@@ -182,8 +192,10 @@ def test_the_options_of_a_rewind_are_refused_until_the_last_node_is_upgraded(bui
             eventually(lambda: shop.cli(f"{rewinds[0]} --dry-run").returncode == 0, within=60, every=0.2, what="the upgrade")
             for command in rewinds:
                 with shop.rewinding(command):
-                    shop.hub.raise_event(command.split()[2], "approval")
-                    shop.hub.completed(command.split()[2])
+                    instance = command.split()[2]
+                    if instance == "terminated":
+                        shop.hub.raise_event(instance, "approval")
+                    shop.hub.completed(instance)
             assert {it: [int(step[-1]) for step in shop.effects(it)] for it in before} == {
                 "completed": [1, 2, 3, 3], "terminated": [1], "failed": [1, 2, 3], "dropped": [1, 1, 2, 3], "plain": [1, 1, 2, 3]}
     finally:
@@ -260,15 +272,15 @@ def test_a_released_version_names_the_format_of_data_that_it_cannot_read(build: 
     node.configure([node])
     try:
         node.start()
-        eventually(lambda: json.loads((node.data / "identity.json").read_text())["format"] == 5, what="format 5")
+        eventually(lambda: json.loads((node.data / "identity.json").read_text())["format"] == 6, what="format 6")
         created = node.cli(f"longhaul backup create {backup}")
         assert created.returncode == 0, created.stderr
     finally:
         node.stop()
     node.run_as(released)
-    refusals = {"has format 5": node.command()}
+    refusals = {"has format 6": node.command()}
     if release_of(released) != "0.1":
-        refusals["has rows of format 4"] = [released, "restore", backup, "--data", tmp_path / "restored"]
+        refusals["has rows of format 5"] = [released, "restore", backup, "--data", tmp_path / "restored"]
     for reason, command in refusals.items():
         refused = subprocess.run(command, env=node.environment, capture_output=True, text=True, timeout=60, check=False)
         assert refused.returncode != 0 and reason in refused.stdout + refused.stderr, refused

@@ -85,7 +85,38 @@ def test_a_terminated_instance_continues_where_it_stopped(shop: Shop, suspended:
     shop.succeeds("instance terminate order")
     with shop.rewinding("instance rewind order --reopen") as plan:
         approve(shop, "order")
-    assert (warnings(plan), shop.effects()) == (["lost-events"], ["reserve", "charge"])
+    assert (warnings(plan), shop.effects()) == ([], ["reserve", "charge"])
+
+
+def terminate_with_approval(shop: Shop, instance: str) -> None:
+    """Terminates an instance that has acknowledged an approval, which its suspension keeps from the code."""
+    await_approval(shop, instance)
+    shop.hub.suspend(instance)
+    shop.has_recorded(instance, "executionSuspended")
+    shop.hub.raise_event(instance, "approval")
+    shop.succeeds(f"instance terminate {instance}")
+
+
+def test_an_approval_from_before_the_termination_is_delivered(shop: Shop):
+    terminate_with_approval(shop, "order")
+    assert shop.json("instance rewind order --reopen")["deliveredEvents"] == {"kept": 1, "names": {"approval": 1}}
+    shop.hub.completed("order")
+    assert shop.effects() == ["reserve", "charge"]
+
+
+@pytest.mark.parametrize("in_batch", [False, True], ids=["singly", "in a batch job"])
+def test_kept_events_can_be_dropped_without_a_step(shop: Shop, in_batch: bool):
+    terminate_with_approval(shop, "order")
+    if in_batch:
+        job = "batch create --op rewind --reopen -q status:terminated"
+        assert shop.json(f"{job} --dry-run")["rewinds"]["lateEvents"]["names"] == {"approval": 1}
+        assert shop.json(f"{job} --drop-events --yes --wait")["done"] == 1
+    else:
+        rewound = shop.json("instance rewind order --reopen --drop-events")
+        assert rewound == {"instanceId": "order", "droppedEvents": {"kept": 1, "names": {"approval": 1}}}
+    shop.hub.raise_event("order", "approval", '"new"')
+    shop.hub.completed("order")
+    assert [it.eventRaised.input.value for it in shop.hub.history("order") if it.HasField("eventRaised")] == ['"new"']
 
 
 def test_a_child_that_was_terminated_with_its_parent_repeats_only_its_running_activity(shop: Shop):
@@ -122,7 +153,7 @@ def test_a_completed_instance_needs_one_of_its_steps(shop: Shop):
     assert "its steps are pay (2 calls)" in shop.refuses(f"{rewind} --from pya")
     assert "only 2 times" in shop.refuses(f"{rewind} --from pay --call 3")
     assert "no failed call" in shop.refuses(f"{rewind} --from pay --call failed")
-    for options in ("--call 1", "--drop-events", "--from pay --call 0", "--from pay --call last"):
+    for options in ("--call 1", "--from pay --call 0", "--from pay --call last"):
         shop.refuses(f"{rewind} {options}", MISTYPED)
     [step] = re.findall(r"add --from with one of its steps: (\w+)", shop.refuses(rewind))
     shop.repair(f"{rewind} --from {step}")

@@ -3,9 +3,11 @@
 import re
 from datetime import timedelta
 
+import grpc
 import pytest
 from durabletask import task
 from support import raw
+from support.api import Api
 from support.hub import Program
 from support.repairs import LEDGER, SKIPPED_SOME, Shop, choice, commands, warnings
 
@@ -52,6 +54,22 @@ def booking(ctx: task.OrchestrationContext, _):
     except task.TaskFailedError:
         yield ctx.call_activity("release")
         raise
+
+
+@program.orchestrator
+def reservation(ctx: task.OrchestrationContext, _):
+    """Compensates without waiting, so a plain rewind would get past the failure."""
+    yield ctx.call_activity("reserve")
+    try:
+        yield ctx.call_activity("charge")
+    except task.TaskFailedError:
+        ctx.signal_entity(LEDGER, "release", ctx.instance_id)
+        raise
+
+
+@program.orchestrator
+def trip(ctx: task.OrchestrationContext, _):
+    yield ctx.call_sub_orchestrator(reservation, instance_id="child")
 
 
 @program.orchestrator
@@ -152,12 +170,57 @@ def test_a_saga_starts_over_from_the_step_that_was_undone(shop: Shop):
     assert shop.effects() == ["reserve", "release", "reserve", "charge"]
 
 
+def rejection(shop: Shop, instance: str) -> str:
+    """Returns the error with which the SDK's rewind is rejected."""
+    with pytest.raises(grpc.RpcError) as rejected:
+        shop.hub.client.rewind_orchestration(instance)
+    assert rejected.value.code() == grpc.StatusCode.FAILED_PRECONDITION
+    return rejected.value.details()
+
+
+def test_a_plain_rewind_that_would_keep_an_undone_step_is_rejected_everywhere(shop: Shop):
+    shop.fail(reservation, "seats", "charge")
+    shop.has_started("release")
+    alternatives = "rewind 'seats' with --from 'reserve'; if nothing was undone, rewind 'seats' with --only-failed"
+    assert alternatives in rejection(shop, "seats")
+    assert "--only-failed" in Api(shop.server, shop.hub.name).refused("orchestrations/seats/rewind")
+    assert "This rewind is rejected" in shop.prints("instance rewind seats --dry-run")
+    assert alternatives in shop.refuses("batch create --op rewind -q status:failed --yes --wait", SKIPPED_SOME)
+    assert alternatives in shop.refuses("instance rewind seats --reopen")
+    refusal = shop.refuses("instance rewind seats --yes")
+    assert commands(refusal) == commands(shop.why("seats"))
+    shop.repair(commands(refusal)[-1])
+    assert shop.effects() == ["reserve", "release", "reserve", "charge"]
+
+
+def test_a_parent_is_not_rewound_past_the_undone_step_of_its_child(shop: Shop):
+    shop.fail(trip, "parent", "charge")
+    shop.has_started("release")
+    assert "rewind 'child' with --from 'reserve'" in rejection(shop, "parent")
+    *_, child, parent = commands(shop.refuses("instance rewind parent"))
+    shop.repair(child)
+    shop.repair(parent)
+    assert shop.effects() == ["reserve", "release", "reserve", "charge"]
+
+
+def test_a_batch_job_reruns_only_the_failed_steps_if_it_is_told_that_nothing_was_undone(shop: Shop):
+    shop.fail(reservation, "seats", "charge")
+    shop.has_started("release")
+    job = "batch create --op rewind -q status:failed"
+    [options] = re.findall(f"{FROM_THE_CALL}: add (.+)", shop.succeeds(f"{job} --dry-run").stdout)
+    assert shop.json(f"{job} {options} --yes --wait")["onlyFailed"]
+    shop.hub.completed("seats")
+    assert shop.effects() == ["reserve", "release", "charge"]
+
+
 def test_a_child_that_its_parent_will_retry_is_left_to_the_parent(shop: Shop):
     shop.broken.add("ship")
     shop.start(delivery, "parent")
     shop.has_recorded("parent", "timerCreated")
     shop.broken.clear()
     assert warnings(shop.json("instance rewind child --dry-run")) == ["parent"]
+    assert "'parent' is about to retry" in rejection(shop, "child")
+    assert commands(shop.refuses("instance rewind child --only-failed")) == commands(shop.why("child"))
     [command] = commands(shop.why("child"))
     assert command.startswith("instance retry parent ")
     shop.succeeds(command)
@@ -171,6 +234,7 @@ def test_a_child_whose_parent_completed_without_it_is_repaired_through_the_paren
     assert shop.hub.completed("parent") == "not shipped"
     shop.broken.clear()
     [command] = commands(shop.why("child"))
+    assert "rewind 'parent' with --reopen --from 'parcel' --call 1" in rejection(shop, "child")
     shop.repair(command)
     assert (shop.hub.completed("parent"), shop.effects()) == ("shipped", ["pack", "ship"])
 

@@ -82,7 +82,9 @@ def test_the_dry_run_names_a_grandchild_that_starts_again(own_server: Server) ->
         plan = run(own_server, "instance rewind order --dry-run")
         assert "fulfil, below parcel, starts again from its beginning: it was purged." in plan
         assert plan.count("starts again") == 1
-        run(own_server, "instance rewind order")
+        refused = own_server.cli("longhaul instance rewind order")
+        assert (refused.returncode, hub.status("order")) == (5, raw.FAILED) and "--yes" in refused.stderr
+        run(own_server, "instance rewind order --yes")
         hub.completed("order")
         assert ran == {"charge": 2, "ship": 2}
 

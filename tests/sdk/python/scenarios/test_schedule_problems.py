@@ -191,3 +191,26 @@ def test_an_sdk_can_reuse_the_id_of_a_cron_schedule(app: App):
     assert "both have the ID" in app.api.refused("schedules/b/pause")
     app.follow(app.problem("b", "duplicateId"), count=1)
     assert app.change("b/pause")["instanceId"] == "@schedule@b"
+
+
+def test_later_runs_of_a_cron_schedule_wait_for_a_rewound_one(app: App):
+    attempts: list[str] = []
+
+    def export(_ctx: task.ActivityContext, run: str) -> bool:
+        attempts.append(run)
+        if len(attempts) == 1:
+            raise OSError("the database is down")
+        return run == attempts[0]
+
+    def nightly(ctx: task.OrchestrationContext, _input):
+        if (yield ctx.call_activity(export, input=ctx.instance_id)):
+            yield ctx.wait_for_external_event("go")
+
+    app.hub.new_worker(orchestrators=[nightly], activities=[export]).start()
+    app.api.post("schedules?wait=30", id="nightly", orchestration="nightly", cron="* * * * * *")
+    eventually(lambda: len(attempts) > 1, every=0.1, what="a run after the failed one")
+    app.server.prints(f"instance rewind {attempts[0]}")
+    eventually(lambda: app.api.get("schedules/nightly")["cron"]["queued"] >= 3, every=0.1, what="a queue")
+    before = len(attempts)
+    app.hub.client.raise_orchestration_event(attempts[0], "go")
+    eventually(lambda: len(attempts) >= before + 3, every=0.1, what="the queued runs")

@@ -74,6 +74,8 @@ def test_a_change_that_lets_paused_work_go_is_refused_on_request_and_noted_other
             urlopen(request)
         assert (refused.value.code, json.load(refused.value)["error"]["field"]) == (409, "keepPauses")
 
-    said = run(own_server, "queue set stop --activities credit")
+    unconfirmed = own_server.cli("longhaul queue set stop --activities credit")
+    assert (unconfirmed.returncode, waiting(own_server)) == (5, REFUNDS), unconfirmed.stderr
+    said = run(own_server, "queue set stop --activities credit --yes")
     assert f"ends the pause of task queue stop for refund, and lets up to {REFUNDS} waiting work items go" in said
     assert paused.completed("refunds") == sum(range(REFUNDS))

@@ -216,7 +216,7 @@ def test_a_wrong_value_changes_nothing_and_a_backup_has_the_task_queues(own_serv
     assert [(it["name"], it["settings"]["concurrency"]) for it in listed] == [("payments", 3)]
 
     run(own_server, f"backup create {tmp_path / 'backup'}")
-    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", tmp_path / "restored" / "data"], check=True)
+    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", tmp_path / "restored" / "data", "--resume"], check=True)
     restored = Server(tmp_path / "restored").start()
     try:
         assert json.loads(run(restored, "queue list -o json"))["items"] == listed

@@ -291,6 +291,13 @@ class RawWorker:
             return None
         return self._await(take, f"an activity of {instance_id}", within)
 
+    def waiting_activities(self, instance_id: str) -> list[Activity]:
+        """Takes the activities of this orchestration that have already arrived."""
+        with self._arrived:
+            taken = [it for it in self._activities if it.instance_id == instance_id]
+            self._activities = [it for it in self._activities if it.instance_id != instance_id]
+            return taken
+
     def batch(self, entity_id: str, within: float = DEADLINE_S) -> Batch:
         """Returns the next delivery of this entity's operations."""
         def take() -> Batch | None:

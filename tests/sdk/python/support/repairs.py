@@ -156,6 +156,9 @@ class Shop:
     def rewinding(self, command: str) -> Iterator[dict]:
         """Runs a rewind and yields its plan. Checks that exactly the planned steps have run again by the end of the block."""
         plan, root, before = self.json(f"{command} --dry-run"), command.split()[2], list(self.runs)
+        if "restarts" in warnings(plan):
+            assert "--yes" in self.refuses(command)
+            command += " --yes"
         printed = " ".join(self.succeeds(command).stderr.split())
         assert printed.count("warning:") == len(plan["warnings"]), printed
         yield plan

@@ -95,7 +95,7 @@ def _hash(text: str) -> str:
 
 
 def _picked(fields: dict[str, Any], *names: str) -> dict[str, Any]:
-    return {name: fields[name] for name in names}
+    return {name: fields[name] for name in names if name in fields}
 
 
 def _listed(server: Server, path: str) -> list[dict[str, Any]]:

@@ -84,6 +84,7 @@ fn messages(call: &str) -> Vec<Vec<u8>> {
                 scheduled_start_timestamp: at(1_700_000_100),
                 orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy {
                     replaceable_status: vec![1, 3],
+                    action: 0,
                 }),
                 execution_id: text("e1"),
                 tags: tags(),

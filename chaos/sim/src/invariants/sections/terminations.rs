@@ -31,7 +31,7 @@ impl Terminations {
                         termination.done_after = Some(self.last_call);
                     }
                 }
-                Answer::NotFound | Answer::Exists | Answer::NotDone => {
+                Answer::NotFound | Answer::Exists | Answer::Ended | Answer::NotDone => {
                     self.calls.remove(call);
                 }
                 Answer::Unknown => {}

@@ -32,6 +32,7 @@ fn seeds_for(sabotage: Sabotage) -> impl Iterator<Item = u64> {
     let first = match sabotage {
         Sabotage::ReusedNodeId => 17,
         Sabotage::NeverSent => 8,
+        Sabotage::ExportIgnoresHorizons => 20,
         Sabotage::CutByTimeAlone | Sabotage::CutIgnoresSenders => 11,
         Sabotage::CutIgnoresReceivers => 39,
         Sabotage::SnapshotWithoutTimers => 66,
@@ -293,4 +294,11 @@ fn a_safe_time_that_is_not_checked() {
     let seeds = seeds_for(sabotage).filter(|seed| cluster::loses_objects(*seed));
     let promise = "every time that was reported as safe can be restored";
     expect_caught(cluster::run_with_backup, seeds, sabotage, &[promise]);
+}
+
+#[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
+fn an_export_that_ignores_horizons() {
+    let promises = ["an export misses no finished instance"];
+    check(Sabotage::ExportIgnoresHorizons, &promises);
 }

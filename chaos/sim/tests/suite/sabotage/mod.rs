@@ -3,4 +3,5 @@
 mod cluster;
 mod long;
 mod node;
+mod schedules;
 mod tenants;

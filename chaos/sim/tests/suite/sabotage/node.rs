@@ -249,3 +249,10 @@ fn an_early_turn_that_is_applied_to_another_message() {
         &["a turn consumes the message that its worker got"],
     );
 }
+
+#[test]
+#[ignore = "slow; run `cargo xtask test planted-bugs`"]
+fn an_export_that_ignores_horizons() {
+    let promises = ["an export misses no finished instance"];
+    check(Sabotage::ExportIgnoresHorizons, &promises);
+}

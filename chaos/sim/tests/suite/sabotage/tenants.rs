@@ -42,9 +42,12 @@ fn starts_that_are_not_compared_across_partitions() {
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn permits_that_exceed_the_limit_of_a_tenant() {
-    expect_broken(
-        Sabotage::PermitsTwice,
-        "the limit for the instances of a tenant holds",
+    let run = |seed| run_with_tenants(seed, Sabotage::PermitsTwice, false).violation;
+    // A run ends at its first violation, and a surplus permit can also let an instance overtake an older one.
+    let mut broken = (0..SEEDS).filter_map(run).map(|it| it.invariant);
+    assert_eq!(
+        broken.find(|it| *it != "the instances of a tenant begin oldest first"),
+        Some("the limit for the instances of a tenant holds")
     );
 }
 

@@ -146,7 +146,10 @@ pub(super) fn planned(
         text.push(instance::tables::rows(&plan.sample, false, clock));
     }
     if let Some(rewinds) = &plan.rewinds {
-        text.push(rewind::batch_planned(rewinds, request.from.is_some()));
+        text.push(rewind::batch_planned(
+            rewinds,
+            request.from.is_some() || request.only_failed.is_some(),
+        ));
     }
     text
 }
@@ -231,6 +234,7 @@ pub(super) fn one(job: &Batch) -> Document {
         call: job.call,
         failed_call: job.failed_call,
         drop_events: job.drop_events,
+        only_failed: job.only_failed,
         reopen: job.reopen,
         ..ReasonRequest::default()
     };

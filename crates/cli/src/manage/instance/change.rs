@@ -2,7 +2,7 @@
 
 use longhaul_http_types::{
     InstanceRef, Orchestration, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
-    RestartRequest, Retried, RetryRequest, StartRequest, TerminateRequest,
+    RestartRequest, Retried, RetryRequest, Rewound, StartRequest, TerminateRequest,
 };
 use serde::Serialize;
 
@@ -11,7 +11,7 @@ use super::super::rewind::{self, RewindArgs};
 use super::super::wait::until;
 use super::tables::late_events;
 use super::{Api, Goal, Identified, Reasoned, StartArgs, explain, shown};
-use crate::exit_code::{Failure, Outcome};
+use crate::exit_code::{Failure, FailureKind, Outcome};
 use crate::session::Session;
 use crate::text::one_line;
 
@@ -27,6 +27,7 @@ pub(super) async fn start(args: StartArgs, session: &mut Session<'_>) -> Result<
         input_text: args.input.text()?,
         scheduled_start,
         tags: (!args.tags.is_empty()).then(|| args.tags.into_iter().collect()),
+        replace_finished: args.replace_finished.then_some(true),
         replace: args.replace.then_some(true),
     };
     let path = api.in_hub(&["orchestrations"]);
@@ -64,7 +65,7 @@ pub(super) async fn raise_event(
         if let Some(events) = instance.and_then(|it| it.late_events) {
             done = format!(
                 "{done}; the instance has failed (late events: {})",
-                late_events(events)
+                late_events(&events)
             );
         }
     }
@@ -88,17 +89,18 @@ pub(super) async fn terminate(
 pub(super) async fn restart(
     named: Identified,
     same_id: bool,
+    yes: bool,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     // Under the same id, the server refuses to replace an instance that runs.
-    if !same_id {
+    if !same_id && !yes {
         let api = Api::open_hub(&named.target)?;
         let path = api.in_hub(&["orchestrations", &named.id]);
         let instance: Orchestration = api.get(&path, &[]).await?;
         let status = instance.row.status;
         if !status.is_terminal() {
             let what = format!(
-                "{} has not ended ({}): this starts a second instance with the same input",
+                "{} has not ended ({}), so this would start a second instance with the same input",
                 named.id,
                 status.name()
             );
@@ -106,7 +108,7 @@ pub(super) async fn restart(
         }
     }
     let request = RestartRequest {
-        new_instance_id: Some(!same_id),
+        new_instance_id: same_id.then_some(false),
     };
     ask(named, "restart", &request, "started again", session).await
 }
@@ -132,20 +134,36 @@ pub(super) async fn purge(
 pub(super) async fn rewind(
     reasoned: Reasoned,
     options: &RewindArgs,
+    yes: bool,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let Reasoned { named, reason } = reasoned;
-    // The plan only supplies warnings, so the rewind goes ahead without it.
-    let plan = explain::read_plan(&named, options).await.ok();
-    let request = ReasonRequest {
+    let mut plan = match explain::read_plan(&named, options).await {
+        Ok(plan) => Some(plan),
+        // With `--yes`, the plan only supplies warnings. For an unknown step, the rewind has the better error.
+        Err(failure) if yes || failure.kind == FailureKind::Mistyped => None,
+        Err(failure) => return Err(failure),
+    };
+    let mut request = ReasonRequest {
         reason,
         ..options.request()
     };
-    let outcome = ask(named, "rewind", &request, "rewound", session).await?;
+    if let Some(plan) = plan.as_mut().filter(|it| !yes && it.rejection.is_none())
+        && let Some(question) = rewind::take_question(plan)
+    {
+        session.agree(&question, named.target.target.output).await?;
+        // The instance may have changed while the user was reading.
+        request.execution_id.clone_from(&plan.execution_id);
+    }
+    let api = Api::open_hub(&named.target)?;
+    let path = api.in_hub(&["orchestrations", &named.id, "rewind"]);
+    let rewound: Rewound = api.post(&path, &request).await?;
+    let table = rewind::done(&rewound);
+    session.say(named.target.target.output, shown(&rewound, table))?;
     if let Some(warnings) = plan.as_ref().and_then(rewind::warnings) {
         session.tell(warnings);
     }
-    Ok(outcome)
+    Ok(Outcome::Done)
 }
 
 /// Retries the work of an instance or entity now. `kind` is the part of its path in the API.
@@ -170,7 +188,7 @@ pub(in super::super) async fn retry(
         .map(|(count, what)| format!("{what}: {count}"));
     let replay = (retried.replay == Some(true)).then(|| "replay requested".to_owned());
     let outlook = match retried.no_hold {
-        Some(true) => "; the work will fail if the code still does not match",
+        Some(true) => "; the work will fail if the problem persists",
         _ => "",
     };
     let table = format!(

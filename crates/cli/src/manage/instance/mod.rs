@@ -78,7 +78,7 @@ pub enum InstanceCommand {
     Suspend(Reasoned),
     /// Resume a suspended instance
     Resume(Reasoned),
-    /// Terminate an instance and its sub-orchestrations
+    /// Terminate an instance and its sub-orchestrations, or stop the work that a finished instance has left
     Terminate {
         /// The instance, and the reason
         #[command(flatten)]
@@ -92,9 +92,12 @@ pub enum InstanceCommand {
         /// The instance
         #[command(flatten)]
         named: Identified,
-        /// Reuse the instance ID, replacing the original instance [default: use a new ID]
+        /// Reuse the instance ID, replacing the original instance [default: use a new ID, except for a run of a cron schedule]
         #[arg(long)]
         same_id: bool,
+        /// Skip the confirmation prompt, and start a second instance even if this one has not finished
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Resume a finished instance from its failure or from an earlier step
     Rewind {
@@ -107,6 +110,9 @@ pub enum InstanceCommand {
         /// Show which steps would run again, without rewinding
         #[arg(long)]
         dry_run: bool,
+        /// Do not ask for confirmation if sub-orchestrations would start over
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Skip the retry backoff and dispatch parked or held work immediately
     Retry {
@@ -226,6 +232,10 @@ pub struct StartArgs {
     #[arg(long = "tag", value_name = "KEY=VALUE", value_parser = tag)]
     tags: Vec<(String, String)>,
 
+    /// Replace an existing instance with this ID, but only if it has finished
+    #[arg(long, requires = "id", conflicts_with = "replace")]
+    replace_finished: bool,
+
     /// Replace an existing instance with this ID, even if it is running
     #[arg(long, requires = "id")]
     replace: bool,
@@ -317,9 +327,10 @@ pub(super) async fn execute(
             reasoned,
             options,
             dry_run,
+            yes,
         } => match dry_run {
             true => explain::rewind_plan(reasoned.named, &options, session).await,
-            false => change::rewind(reasoned, &options, session).await,
+            false => change::rewind(reasoned, &options, yes, session).await,
         },
         InstanceCommand::Retry {
             named,
@@ -342,9 +353,11 @@ pub(super) async fn execute(
             reasoned,
             keep_children,
         } => change::terminate(reasoned, keep_children, session).await,
-        InstanceCommand::Restart { named, same_id } => {
-            change::restart(named, same_id, session).await
-        }
+        InstanceCommand::Restart {
+            named,
+            same_id,
+            yes,
+        } => change::restart(named, same_id, yes, session).await,
         InstanceCommand::Purge { named, recursive } => {
             change::purge(named, recursive, session).await
         }

@@ -5,6 +5,7 @@ use longhaul_http_types::{
     LateEvents, Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
 };
 
+use super::super::rewind::event_names;
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::text::{cut, lasted, one_line, or_dash, readable};
@@ -105,12 +106,9 @@ fn tags(row: &OrchestrationRow) -> String {
     tags.collect::<Vec<_>>().join(" ")
 }
 
-/// Says how many external events a failed instance has kept and dropped.
-pub(super) fn late_events(LateEvents { kept, dropped }: LateEvents) -> String {
-    match dropped {
-        0 => format!("{kept} kept for a rewind"),
-        _ => format!("{kept} kept for a rewind, {dropped} dropped over the limit"),
-    }
+/// Says which external events a finished instance has kept.
+pub(super) fn late_events(events: &LateEvents) -> String {
+    format!("{} kept for a rewind{}", events.kept, event_names(events))
 }
 
 /// `longhaul instance get`.
@@ -148,7 +146,10 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
         "events",
         instance.history_events.map(|count| count.to_string()),
     );
-    add("late events", instance.late_events.map(late_events));
+    add(
+        "late events",
+        instance.late_events.as_ref().map(late_events),
+    );
     let payload = |payload: &Option<Payload>| payload.as_ref().map(payload_text);
     add("input", payload(&instance.input));
     add("custom status", payload(&instance.custom_status_payload));

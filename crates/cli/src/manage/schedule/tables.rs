@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use longhaul_http_types::{
-    CronSchedule, Phrase, Schedule, ScheduleGap, ScheduleOperation, ScheduleOverlap,
+    Backfilled, CronSchedule, Phrase, Schedule, ScheduleGap, ScheduleOperation, ScheduleOverlap,
     ScheduleProblemKind, ScheduleStatus, Status, Time, Zone, phrase,
 };
 
@@ -52,6 +52,23 @@ pub(super) fn applied(
     facts.extend(next_runs(schedule, clock));
     document.push(Document::facts(facts));
     document
+}
+
+/// Confirms a backfill.
+pub(super) fn backfilled(id: &str, result: &Backfilled) -> String {
+    let queued = match &result.instance_ids[..] {
+        [] => "nothing to run".to_owned(),
+        [only] => format!("queued {}", one_line(only)),
+        all @ [first, .., last] => {
+            let (first, last) = (one_line(first), one_line(last));
+            format!("queued {} runs, from {first} to {last}", all.len())
+        }
+    };
+    match result.existing {
+        0 => format!("{id}: {queued}"),
+        1 => format!("{id}: {queued}; 1 due time already has a run"),
+        count => format!("{id}: {queued}; {count} due times already have a run"),
+    }
 }
 
 /// Shows a schedule's settings, problems and runs.
@@ -105,6 +122,7 @@ fn facts(schedule: &Schedule, clock: &Clock) -> Vec<Fact> {
         None => facts.push(("every", interval(schedule))),
         Some(cron) => {
             let overlap = match cron.overlap {
+                ScheduleOverlap::Queue => "queue",
                 ScheduleOverlap::Skip => "skip",
                 ScheduleOverlap::Allow => "allow",
             };
@@ -184,7 +202,7 @@ fn due(schedule: &Schedule, at: Time, clock: &Clock) -> String {
     }
 }
 
-/// Returns the totals of skipped and missed runs, each followed by its most recent ranges.
+/// Returns the number of queued runs, and the totals of skipped and missed runs, each followed by its most recent ranges.
 fn gaps(cron: &CronSchedule, clock: &Clock) -> Vec<Fact> {
     let described = |gap: &ScheduleGap| {
         let (first, last) = (clock.time(gap.first), clock.time(gap.last));
@@ -193,7 +211,11 @@ fn gaps(cron: &CronSchedule, clock: &Clock) -> Vec<Fact> {
             count => format!("{count} from {first} to {last}: {}", gap.reason),
         }
     };
-    let mut facts = Vec::new();
+    let mut facts = match cron.queued {
+        0 => Vec::new(),
+        1 => vec![("queued", "1 run".to_owned())],
+        count => vec![("queued", format!("{count} runs"))],
+    };
     for (label, total, kind) in [
         ("skipped", cron.skipped, ScheduleProblemKind::RunsSkipped),
         ("missed", cron.missed, ScheduleProblemKind::RunsMissed),
@@ -249,17 +271,26 @@ fn when(schedule: &Schedule) -> String {
     }
 }
 
-/// Returns how the last runs of a schedule have ended, and how many runs it has ever skipped or missed.
+/// Returns how the last runs of a schedule have ended, and how many runs are queued or were ever skipped or missed.
 fn outcomes(schedule: &Schedule) -> String {
     let runs = schedule.runs.as_deref().unwrap_or_default();
     let mut parts = Vec::new();
-    match runs.iter().filter(|it| it.status == Status::Failed).count() {
-        _ if runs.is_empty() => {}
-        0 => parts.push(format!("none of {} failed", runs.len())),
-        failed => parts.push(format!("{failed} of {} failed", runs.len())),
+    let count = |status| runs.iter().filter(|it| it.status == status).count();
+    let pending = count(Status::Pending);
+    match (count(Status::Failed), runs.len() - pending) {
+        (_, 0) => {}
+        (0, begun) => parts.push(format!("none of {begun} failed")),
+        (failed, begun) => parts.push(format!("{failed} of {begun} failed")),
+    }
+    if pending > 0 {
+        parts.push(format!("{pending} pending"));
     }
     if let Some(cron) = &schedule.cron {
-        let totals = [(cron.skipped, "skipped"), (cron.missed, "missed")];
+        let totals = [
+            (cron.queued, "queued"),
+            (cron.skipped, "skipped"),
+            (cron.missed, "missed"),
+        ];
         let totals = totals.into_iter().filter(|(total, _)| *total > 0);
         parts.extend(totals.map(|(total, label)| format!("{total} {label}")));
     }

@@ -32,10 +32,20 @@ async fn a_user_is_asked_before_paused_work_goes() {
 }
 
 #[tokio::test]
-async fn a_script_only_gets_the_note() {
+async fn a_script_needs_yes_to_let_paused_work_go() {
+    let api = FakeApi::start().await;
+    let error = json!({ "code": "failed_precondition", "message": RELEASE, "field": "keepPauses" });
+    api.answer(409, json!({ "error": error }));
+    let ended = typed(&api, &["queue", "delete", "stop"]).await;
+    assert_eq!((ended.code, api.asked().len()), (5, 1));
+    assert!(
+        ended.message.contains(RELEASE) && ended.message.ends_with("--yes"),
+        "{ended:?}"
+    );
+
     let api = FakeApi::start().await;
     api.answer(200, deleted());
-    let ended = typed(&api, &["queue", "delete", "stop"]).await;
+    let ended = typed(&api, &["queue", "delete", "stop", "--yes"]).await;
     assert_eq!(
         (ended.code, ended.progress),
         (0, format!("note: {RELEASE}\n"))

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::server::FakeApi;
-use super::typed;
+use super::{answered, typed};
+use crate::session::Answers;
 
 const PATH: &str = "/api/v1/hubs/default/orchestrations/a/rewind";
 
@@ -39,19 +40,79 @@ async fn a_rewind_prints_the_warnings_of_its_plan_without_asking() {
 }
 
 #[tokio::test]
-async fn a_rewind_does_not_depend_on_its_plan() {
+async fn a_rewind_says_which_late_events_it_delivers_or_drops() {
+    let events = json!({ "kept": 5, "names": { "approval": 1, "payment": 2 } });
+    for (flags, field, fate) in [
+        (&[][..], "deliveredEvents", "delivered"),
+        (&["--drop-events"], "droppedEvents", "dropped"),
+    ] {
+        let api = FakeApi::start().await;
+        let mut plan = plan();
+        plan["executionId"] = json!("e1");
+        api.answer(200, plan);
+        api.answer(200, json!({ "instanceId": "a", field: events }));
+        let ended = typed(&api, &[&["instance", "rewind", "a"], flags].concat()).await;
+        let names = "approval, payment (2), and 2 more";
+        assert_eq!(
+            ended.results,
+            format!("a: rewound; 5 late events {fate}: {names}\n")
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_a_confirmed_rewind_goes_ahead_without_its_plan() {
     let api = FakeApi::start().await;
-    api.answer(
-        403,
-        json!({ "error": { "code": "permission_denied", "message": "no" } }),
-    );
+    let denied = json!({ "error": { "code": "permission_denied", "message": "no" } });
+    api.answer(403, denied.clone());
+    let ended = typed(&api, &["instance", "rewind", "a"]).await;
+    assert_ne!(ended.code, 0);
+
+    api.answer(403, denied);
     api.answer(200, json!({ "instanceId": "a" }));
-    let ended = typed(&api, &["instance", "rewind", "a", "--reason", "paid"]).await;
+    let ended = typed(
+        &api,
+        &["instance", "rewind", "a", "--reason", "paid", "--yes"],
+    )
+    .await;
     assert_eq!((ended.code, &*ended.progress), (0, ""));
     assert_eq!(
-        api.asked()[1],
-        format!(r#"POST {PATH} {{"reason":"paid"}}"#)
+        api.asked().pop(),
+        Some(format!(r#"POST {PATH} {{"reason":"paid"}}"#))
     );
+}
+
+#[tokio::test]
+async fn a_rewind_that_starts_sub_orchestrations_over_needs_a_confirmation() {
+    let cases: [(&[&str], Option<Answers>, _); 4] = [
+        (&[], None, None),
+        (&[], Some(|| Ok("n\n".to_owned())), None),
+        (
+            &[],
+            Some(|| Ok("y\n".to_owned())),
+            Some(r#"{"executionId":"e1"}"#),
+        ),
+        (&["--yes"], None, Some("{}")),
+    ];
+    for (flags, answers, body) in cases {
+        let api = FakeApi::start().await;
+        let mut plan = plan();
+        plan["executionId"] = json!("e1");
+        plan["warnings"] = json!([{ "kind": "restarts", "text": "", "textParts": [{ "kind": "text", "text": "Ship starts over." }] }]);
+        api.answer(200, plan);
+        api.answer(200, json!({ "instanceId": "a" }));
+        let ended = answered(
+            &api,
+            &[&["instance", "rewind", "a"][..], flags].concat(),
+            answers,
+        )
+        .await;
+        assert_eq!(ended.code, if body.is_some() { 0 } else { 5 });
+        assert_eq!(
+            api.asked().get(1),
+            body.map(|it| format!("POST {PATH} {it}")).as_ref()
+        );
+    }
 }
 
 #[tokio::test]

@@ -185,3 +185,22 @@ async fn a_schedule_is_shown_with_its_problems_and_the_runs_that_did_not_start()
     assert_eq!(ended.code, 0, "{}", ended.message);
     golden::check("manage/schedule", &ended.results);
 }
+
+#[tokio::test]
+async fn a_backfill_sends_its_range_and_says_which_runs_were_queued() {
+    let api = FakeApi::start().await;
+    api.answer(
+        200,
+        json!({ "instanceIds": ["a-1", "a-2", "a-4"], "existing": 1 }),
+    );
+    let line = "schedule backfill a --from 2026-12-01T06:00:00+01:00 --to 2026-12-04T05:00:00Z";
+    let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
+    assert_eq!(
+        body(&api, &format!("{PATH}/a/backfill ")),
+        json!({ "from": "2026-12-01T05:00:00.000Z", "to": "2026-12-04T05:00:00.000Z" })
+    );
+    assert_eq!(
+        ended.results,
+        "a: queued 3 runs, from a-1 to a-4; 1 due time already has a run\n"
+    );
+}

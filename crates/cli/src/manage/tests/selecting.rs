@@ -17,7 +17,7 @@ fn answer_to(line: &str) -> Value {
 }
 
 fn doubted() -> Value {
-    json!([{ "field": "id", "text": "-id:a,b", "label": "id is not a,b", "warning": "a comma" }])
+    json!([{ "field": "id", "text": "id:a,b", "label": "id is a,b", "warning": "a comma" }])
 }
 
 #[tokio::test]
@@ -28,32 +28,10 @@ async fn warnings_about_a_filter_go_to_standard_error() {
         answer["terms"] = doubted();
         answer["next"] = Value::Null;
         api.answer(200, answer);
-        let line = format!("{command} -q -id:a,b -o json");
+        let line = format!("{command} -q id:a,b -o json");
         let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
         assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
     }
-}
-
-#[tokio::test]
-async fn a_doubted_filter_of_a_job_is_a_question_for_a_user_and_a_warning_for_a_script() {
-    let purge = ["batch", "create", "--op", "purge", "-q", "-id:a,b", "--yes"];
-    let api = FakeApi::start().await;
-    let plan =
-        json!({ "matches": 2, "complete": true, "eligible": 2, "sample": [], "terms": doubted() });
-    api.answer(200, plan);
-    let ended = answered(&api, &purge, Some(|| Ok("n".to_owned()))).await;
-    assert_eq!(ended.progress, "warning: a comma. Continue? [y/N] ");
-    assert_eq!((ended.code, api.asked().len()), (5, 1));
-
-    let api = FakeApi::start().await;
-    let now = "2026-12-18T12:00:00.000Z";
-    let job = json!({
-        "id": "b1", "hub": "default", "action": "purge", "state": "running", "createdAt": now, "updatedAt": now,
-        "done": 0, "skipped": 0, "failed": 0, "terms": doubted(),
-    });
-    api.answer(202, job);
-    let ended = typed(&api, &purge).await;
-    assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
 }
 
 #[tokio::test]
@@ -67,10 +45,9 @@ async fn an_exclusion_that_matches_nothing_is_a_warning_but_no_question() {
         "id": "b1", "hub": "default", "action": "purge", "state": "running", "createdAt": now, "updatedAt": now,
         "done": 0, "skipped": 0, "failed": 0, "terms": terms,
     });
-    for mode in ["--dry-run", "--yes"] {
+    for (mode, status, answer) in [("--dry-run", 200, plan), ("--yes", 202, job)] {
         let api = FakeApi::start().await;
-        api.answer(200, plan.clone());
-        api.answer(202, job.clone());
+        api.answer(status, answer);
         let purge = ["batch", "create", "--op", "purge", "-q", "-id:a", mode];
         let ended = answered(&api, &purge, Some(|| Ok("n".to_owned()))).await;
         assert_eq!(

@@ -61,7 +61,7 @@ async fn a_second_run_of_an_instance_that_has_not_ended_needs_consent() {
         ("Completed", Some(no), 0, 2),
         ("Running", Some(no), 5, 1),
         ("Running", Some(yes), 0, 2),
-        ("Running", None, 0, 2),
+        ("Running", None, 5, 1),
     ] {
         let api = FakeApi::start().await;
         api.answer(200, instance("a", status));
@@ -73,7 +73,7 @@ async fn a_second_run_of_an_instance_that_has_not_ended_needs_consent() {
             "{}",
             ended.message
         );
-        let is_told = ended.progress.contains("starts a second instance");
+        let is_told = format!("{ended:?}").contains("start a second instance");
         assert_eq!(is_told, status == "Running", "{}", ended.progress);
     }
 }

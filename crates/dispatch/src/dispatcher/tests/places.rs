@@ -180,6 +180,7 @@ impl Limited {
         self.fixture.create(id, "Job");
         let (instance, execution) = (InstanceId::trusted("parent"), ExecutionId::new("first"));
         let link = ParentLink {
+            origin: None,
             info: parent_info(1, "Parse", None, &instance, &execution),
             instance,
             execution,

@@ -149,6 +149,8 @@ pub enum ParentCallState {
     Retrying,
     /// The parent has seen the failure, and has continued or made another attempt.
     Handled,
+    /// The parent has handled the failure, and has then failed because of another step.
+    Recovered,
     /// The parent has failed, and its plain rewind reaches the child.
     Unhandled,
     /// The parent has the child's output.
@@ -167,6 +169,7 @@ impl ParentCall {
             ParentCallState::Awaited
             | ParentCallState::Retrying
             | ParentCallState::Handled
+            | ParentCallState::Recovered
             | ParentCallState::Succeeded => true,
         }
     }
@@ -203,9 +206,23 @@ pub fn parent_call(
         Some(end) if is_live && failures::is_backing_off(events, end.place) => {
             ParentCallState::Retrying
         }
+        Some(end) if has_recovered(parent, end.place, level) => ParentCallState::Recovered,
         Some(_) => ParentCallState::Handled,
     };
     Some(ParentCall { step, state })
+}
+
+/// Returns whether an instance has failed, and its repair does not go back to the handled failure at this place.
+fn has_recovered(subject: &Subject, failure: usize, level: FeatureLevel) -> bool {
+    match advise(subject, level) {
+        None | Some(Advice::FixCode) => false,
+        Some(Advice::Rewind) => true,
+        Some(
+            Advice::RewindUnlessUndone { failed, .. }
+            | Advice::FromCall { failed, .. }
+            | Advice::RewindOrFromCall { failed, .. },
+        ) => failed.last_attempt() > failure,
+    }
 }
 
 #[cfg(test)]

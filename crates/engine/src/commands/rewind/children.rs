@@ -18,11 +18,13 @@ use bytes::Bytes;
 use longhaul_types::{Feature, InstanceId};
 
 use super::super::context::Context;
-use super::super::{create, delivery, ending, terminate};
+use super::super::{create, delivery, descendants, ending, terminate};
+use super::late;
 use crate::FeatureLevel;
 use crate::history::read::{ChildCreated, Stored, failure_of, read};
 use crate::instance::{Instance, ParentLink, Status};
 use crate::key::InstanceKey;
+use crate::lineage::{Ancestry, Kinship};
 use crate::message::RewindChild;
 use crate::rewind::RewindOptions;
 use crate::tables::TableFault;
@@ -74,27 +76,27 @@ pub(crate) fn follow_parent(
     }
     let existing = context.tables.instance(key)?.expect("just seen");
     let status = existing.status;
+    let options = RewindOptions {
+        reopen: child.reopen,
+        drop_kept_events: child.drop_kept_events,
+        ..RewindOptions::default()
+    };
     match Reaction::of(status, child.failed, child.reopen, level) {
         Reaction::Rewind if existing.never_ran() => {
             // The parent's history may lack the input.
             child.creation.input.clone_from(&existing.input);
-            delivery::start_child(context, key.clone(), child.creation, &parent)
+            late::start_again(context, key, late::Events::of(&options), |context| {
+                delivery::start_child(context, key.clone(), child.creation, &parent)
+            })
         }
         Reaction::Rewind => {
-            let options = RewindOptions {
-                reopen: child.reopen,
-                ..RewindOptions::default()
-            };
             let (execution, scope) = (child.creation.execution, (&options, child.undo));
             super::rewind(context, key, execution, Some(parent), child.reason, scope).map(drop)
         }
-        Reaction::Continue => {
-            context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);
-            Ok(())
-        }
+        Reaction::Continue => descendants::relink(context, key, Some(parent)),
         Reaction::ReportEnd => {
             let (output, failure) = (existing.output.clone(), existing.failure.clone());
-            context.tables.instance_mut(key)?.expect("just seen").parent = Some(parent);
+            descendants::relink(context, key, Some(parent))?;
             ending::notify_parent(context, key, status, output.as_ref(), failure.as_ref())
         }
         Reaction::StartAgain => {
@@ -110,11 +112,14 @@ fn is_meant(
     parent: &ParentLink,
     level: FeatureLevel,
 ) -> bool {
-    let Some(link) = existing
-        .parent
-        .as_ref()
-        .filter(|it| it.instance == parent.instance)
-    else {
+    let is_unrelated = |link: &ParentLink| {
+        let kinship = parent
+            .origin
+            .as_ref()
+            .map(|it| Ancestry::of(link).kinship(it));
+        link.instance != parent.instance || kinship == Some(Kinship::Unrelated)
+    };
+    let Some(link) = existing.parent.as_deref().filter(|it| !is_unrelated(it)) else {
         return false;
     };
     let task_id = child.previous_task_id.unwrap_or(parent.task_id);

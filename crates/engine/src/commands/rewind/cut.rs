@@ -23,7 +23,7 @@ use super::withdrawn;
 use crate::FeatureLevel;
 use crate::command::Undo;
 use crate::history::classic::{ToEntity, to_entity};
-use crate::history::read::{Stored, is_termination, open_suspensions, read};
+use crate::history::read::{Stored, id_of, is_termination, open_suspensions, read};
 use crate::history::steps::is_step;
 use crate::instance::Status;
 use crate::rewind::{FromStep, Obstacle, RewindOptions};
@@ -39,6 +39,8 @@ pub(super) struct Cut {
     pub(super) start: Option<usize>,
     /// The decisions and results that are removed because they follow the chosen step.
     pub(super) later: BTreeSet<usize>,
+    /// The decisions of the last turn that are removed because they may depend on a failure, or on the end.
+    pub(super) last_turn: BTreeSet<usize>,
     /// The actions that do not take effect again if the replay repeats them: see [`withdrawn`].
     pub(super) withdrawn: BTreeSet<usize>,
     /// The external events that are removed.
@@ -91,7 +93,13 @@ impl Cut {
             cut.failures = failures::undone(events, undo, level, horizon);
             cut.places.clone_from(&cut.failures.places);
         }
-        let mut last_turn = cut.failures.last_turn.clone();
+        cut.last_turn.extend(&cut.failures.last_turn);
+        let removes_steps_after_end = level.has(Feature::RewindRemovesStepsAfterEnd);
+        if removes_steps_after_end {
+            cut.last_turn.extend(steps_after_end(events));
+            cut.places.extend(&cut.last_turn);
+        }
+        let mut last_turn = Vec::from_iter(cut.last_turn.iter().copied());
         if let Some(start) = start {
             let mut removed = Decisions::default();
             let later = start.later..events.len();
@@ -115,7 +123,8 @@ impl Cut {
             // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
             cut.places.extend(open_suspensions(events));
         }
-        if options.reopen {
+        // An instance can fail in the turn in which it gets a termination, which would end it again in the replay.
+        if options.reopen || removes_steps_after_end {
             let terminations = (0..events.len()).filter(|it| is_termination(&events[*it]));
             cut.places.extend(terminations);
         }
@@ -173,6 +182,25 @@ impl Start {
             is_failed_call,
         })
     }
+}
+
+/// Returns the places of the steps that the worker has decided after the end of the execution. The end has used up an action id, so
+/// a replay without it would give these steps other ids, if it reaches them at all.
+///
+/// ```text
+/// Sched(1) │ Terminated Done(1) Sched(3) Completed(2)        the replay schedules the activity as 2
+/// ```
+fn steps_after_end(events: &[Bytes]) -> Vec<usize> {
+    let backwards = events.iter().map(read).enumerate().rev();
+    let last_turn = Vec::from_iter(backwards.take_while(|(_, it)| *it != Stored::TurnStarted));
+    let end = last_turn.iter().find(|(_, it)| *it == Stored::Completed);
+    // An end without a worker has no action id.
+    let Some(end @ 0..) = end.map(|(place, _)| id_of(&events[*place])) else {
+        return Vec::new();
+    };
+    let steps = last_turn.iter().filter(|(_, it)| is_step(it));
+    let places = steps.map(|(place, _)| *place);
+    places.filter(|it| id_of(&events[*it]) > end).collect()
 }
 
 /// Returns the name of the activity or child that an event begins.

@@ -93,13 +93,13 @@ impl PlannedChild {
 
     /// Returns what becomes of this child of `parent`, if `found` is the instance with its id.
     #[must_use]
-    pub fn fate(&self, parent: &InstanceId, found: Option<&InstanceView>) -> ChildFate {
+    pub fn fate(&self, parent: &InstanceView, found: Option<&InstanceView>) -> ChildFate {
         let found = match (self.call, found) {
             (CallState::Removed, None) => return ChildFate::StartsAgain(Restart::CalledAgain),
             (_, None) => return ChildFate::StartsAgain(Restart::Purged),
             (_, Some(found)) => found,
         };
-        let is_child = found.parent.as_ref() == Some(parent);
+        let is_child = found.may_be_child_of(parent);
         let restart = match self.call {
             CallState::Open | CallState::Failed if is_child => {
                 return self.fate_by_status(found.status);

@@ -1,12 +1,16 @@
 //! Keeps the messages that arrive too late for an execution that has ended, so that a rewind can deliver them.
 //!
-//! These are the results of activities and calls that have succeeded and, if the instance has failed, external events. They wait in
-//! the inbox, because the history ends with ExecutionCompleted. A failure is not kept: its step runs again. Nor is the result of a
-//! child, which the child gives again.
+//! These are the results of activities and calls that have succeeded, and external events. They wait in the inbox, because the
+//! history ends with ExecutionCompleted. A failure is not kept: its step runs again. Nor is the result of a child, which the child
+//! gives again.
 //!
 //! A rewind addresses the messages to the new execution, so one command has all of them in memory. It therefore keeps only the first
-//! results, up to [`RESULTS_MAX`] and [`BYTES_MAX`], and the steps of the others run again. Events have [limits](LateEvents) of their own.
+//! results, up to [`RESULTS_MAX`] and [`BYTES_MAX`], and the steps of the others run again.
+//!
+//! External events are all kept, because they cannot be repeated. Their [limits](LateEvents) only stop clients from adding more. The
+//! events beyond the limits stay in their rows, so a rewind delivers them after all results and overdue timers.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -20,6 +24,7 @@ use crate::history::read::{Stored, read, time_of};
 use crate::instance::{Activity, Dialect, InboxMessage, LateEvents, Status};
 use crate::key::InstanceKey;
 use crate::lists::{map, queue};
+use crate::rewind::RewindOptions;
 use crate::tables::{TableFault, Tables};
 
 /// Number of results that are kept. All replicas must agree on it, so another value needs a [`Feature`].
@@ -38,7 +43,10 @@ pub(crate) fn are_kept(context: &Context<'_>, status: Status) -> bool {
 
 /// Returns whether an instance that has ended with this status keeps external events.
 fn keeps_events(context: &Context<'_>, status: Status) -> bool {
-    status == Status::Failed && context.has(Feature::LateEvents)
+    context.has(match status {
+        Status::Failed => Feature::LateEvents,
+        _ => Feature::AcknowledgedEvents,
+    })
 }
 
 /// Returns whether the event is the result of an activity or a call that has succeeded.
@@ -81,8 +89,7 @@ pub(crate) fn arrive(
         return Ok(());
     }
     let is_kept = if keeps_events(context, status) && is_external(&message, dialect) {
-        let instance = context.tables.instance_mut(key)?.expect("just read");
-        instance.late_events.admit(message.event.len())
+        count_event(context, key, message.event.len())?
     } else {
         message.execution.is_some() && is_success(&message.event)
     };
@@ -93,7 +100,22 @@ pub(crate) fn arrive(
     Ok(())
 }
 
-/// Passes the messages that are kept to `visitor`, in order. Includes external events only if there are `events` to count them in.
+/// Counts an external event of this size for an instance that has ended, and returns whether it is kept.
+fn count_event(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    bytes: usize,
+) -> Result<bool, TableFault> {
+    let keeps_all = context.has(Feature::AcknowledgedEvents);
+    let instance = context.tables.instance_mut(key)?.expect("it has ended");
+    if !keeps_all {
+        return Ok(instance.late_events.admit(bytes));
+    }
+    instance.late_events.add(bytes);
+    Ok(true)
+}
+
+/// Passes the messages within the limits to `visitor`, in order. Includes external events only if there are `events` to count them in.
 /// Stops reading once no other message can be kept.
 fn visit_kept(
     tables: &mut dyn Tables,
@@ -135,14 +157,25 @@ fn visit_kept(
     Ok(())
 }
 
-/// The fate of the external events in the inbox of a failed instance.
+/// The fate of the external events in the inbox of an instance that has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Events {
     Keep,
     Drop,
 }
 
-/// Clears an inbox. Returns the messages in it that are kept, and the tally of its external events.
+impl Events {
+    /// Returns their fate in a rewind with these options.
+    pub(super) fn of(options: &RewindOptions) -> Self {
+        match options.drops_late_events() {
+            true => Self::Drop,
+            false => Self::Keep,
+        }
+    }
+}
+
+/// Clears an inbox, except for the external events beyond the limits. Returns the other messages that are kept, and the tally of all
+/// external events. The caller has to rebalance the inbox.
 pub(super) fn take(
     context: &mut Context<'_>,
     key: &InstanceKey,
@@ -152,9 +185,43 @@ pub(super) fn take(
     let status = context.tables.instance(key)?.expect("it has ended").status;
     let counted = (events == Events::Keep && keeps_events(context, status)).then_some(&mut tally);
     visit_kept(context.tables, key, counted, |it| kept.push(it.clone()))?;
-    blobs::bury_inbox(context, key, &kept)?;
-    queue::clear::<InboxMessage>(context.tables, key)?;
-    Ok((kept, tally))
+    if tally.dropped == 0 || !context.has(Feature::AcknowledgedEvents) {
+        blobs::bury_inbox(context, key, &kept)?;
+        queue::clear::<InboxMessage>(context.tables, key)?;
+        return Ok((kept, tally));
+    }
+    let dialect = context.tables.instance(key)?.expect("just read").dialect;
+    blobs::bury_from_inbox(context, key, &kept, |it| !is_external(it, dialect))?;
+    let mut all = LateEvents::default();
+    queue::retain_in_rows(context.tables, key, |message: &InboxMessage| {
+        if !is_external(message, dialect) {
+            return false;
+        }
+        all.add(message.event.len());
+        all.kept > tally.kept
+    })?;
+    Ok((kept, all))
+}
+
+/// Replaces an instance that was terminated before its first turn, by calling `start`. The new one gets the events that it has kept.
+pub(super) fn start_again(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    events: Events,
+    start: impl FnOnce(&mut Context<'_>) -> Result<(), TableFault>,
+) -> Result<(), TableFault> {
+    if !context.has(Feature::AcknowledgedEvents) {
+        return start(context);
+    }
+    let (kept, _) = take(context, key, events)?;
+    // The rows of the events beyond the limits outlive the record if it no longer refers to them.
+    let old = context.tables.instance_mut(key)?.expect("it has ended");
+    let beyond_limits = std::mem::take(&mut old.inbox);
+    start(context)?;
+    let new = context.tables.instance_mut(key)?.expect("just started");
+    let mut first = Vec::from(std::mem::replace(&mut new.inbox, beyond_limits).head);
+    first.extend(kept.into_iter().map(|it| InboxMessage::event(it.event)));
+    queue::prepend(context.tables, key, first)
 }
 
 /// Removes the messages that are not kept from the inbox of an instance that has just ended.
@@ -162,6 +229,9 @@ pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), T
     let (kept, events) = take(context, key, Events::Keep)?;
     let instance = context.tables.instance_mut(key)?.expect("it has ended");
     instance.late_events = events;
+    if instance.inbox.spilled.is_some() {
+        return queue::prepend(context.tables, key, kept);
+    }
     for message in kept {
         queue::push_back(context.tables, key, message)?;
     }
@@ -210,7 +280,12 @@ pub struct Leftovers {
     pub running_activities: Vec<i32>,
     /// See [`crate::Instance::never_ran`].
     pub never_ran: bool,
+    /// Numbers of the first external events that are kept, by name.
+    pub event_names: BTreeMap<String, u64>,
 }
+
+/// Maximum length of [`Leftovers::event_names`].
+const EVENT_NAMES_MAX: usize = 20;
 
 /// Maximum length of [`Leftovers::running_activities`]. A plan lists the others as activities that may run twice.
 const RUNNING_MAX: usize = 1_000;
@@ -226,10 +301,17 @@ pub fn leftovers(tables: &mut dyn Tables, key: &InstanceKey) -> Result<Leftovers
     };
     found.never_ran = instance.never_ran();
     let execution = instance.execution.clone();
-    visit_kept(tables, key, None, |result| match read(&result.event) {
-        Stored::TaskCompleted(id) => found.late_activities.push(id),
-        Stored::OperationCompleted(id) => found.late_calls.push(id),
-        _ => {}
+    let mut tally = (instance.late_events.kept > 0).then(LateEvents::default);
+    let names = &mut found.event_names;
+    visit_kept(tables, key, tally.as_mut(), |kept| {
+        match read(&kept.event) {
+            Stored::Raised(name) if names.len() < EVENT_NAMES_MAX || names.contains_key(&*name) => {
+                *names.entry(name.to_string()).or_default() += 1;
+            }
+            Stored::TaskCompleted(id) => found.late_activities.push(id),
+            Stored::OperationCompleted(id) => found.late_calls.push(id),
+            _ => {}
+        }
     })?;
     let running = map::first::<Activity>(tables, key, RUNNING_MAX)?.into_iter();
     let running = running.filter(|(_, it)| it.awaited_by == execution);

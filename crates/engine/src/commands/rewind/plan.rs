@@ -36,10 +36,6 @@ pub struct RewindPlan {
     pub overdue_timers: Vec<OverdueTimer>,
     /// Names of the external events that are removed from the history.
     pub dropped_events: Vec<Arc<str>>,
-    /// Whether the [late events](Subject::late_events) are dropped instead of being delivered.
-    pub drops_late_events: bool,
-    /// Whether the external events that were waiting when the instance ended, or were sent since, are gone.
-    pub has_lost_events: bool,
     /// Whether the instance has failed, and the rewind removes no failure or step. It then fails again, unless its code has changed.
     pub runs_nothing: bool,
 }
@@ -87,7 +83,7 @@ pub enum Condition {
     Always,
     /// If the code gets there again.
     IfReached,
-    /// It belongs to the turn that failed, and the replay does not repeat its effect. It happens again only if the code gets there
+    /// It belongs to the turn that ended the instance, and the replay does not repeat its effect. It happens again only if the code gets there
     /// after a step has run again, as in a `finally` block.
     IfReachedLater,
     /// It is an entity call without a result, and is sent again unless it is still pending or its success is on its way.
@@ -125,8 +121,6 @@ pub fn plan(
         dropped_events: dropped
             .filter_map(|it| name_of_event(&events[*it]))
             .collect(),
-        drops_late_events: options.from.as_ref().is_some_and(|it| it.drop_events),
-        has_lost_events: status != Status::Failed,
         runs_nothing: status == Status::Failed
             && cut.start.is_none()
             && cut.failures.places.is_empty(),
@@ -187,7 +181,9 @@ pub fn plan(
             Some((_, true)) if needs_link && !calls.is_linked(&child) => CallState::Unrecognised,
             Some((_, true)) => CallState::Failed,
         };
-        let reopen = options.reopen && !is_removed;
+        let follows_termination =
+            status == Status::Terminated && cut.withdrawn.contains(&entry.place);
+        let reopen = options.reopen && (!is_removed || follows_termination);
         plan.children
             .push(planned_child(child, repeat, call, reopen, level));
     }
@@ -272,7 +268,7 @@ fn condition_of_removed(place: usize, cut: &Cut, can_be_taken_over: bool) -> Con
     let is_later = cut.later.contains(&place) && cut.start != Some(place);
     if cut.withdrawn.contains(&place) && can_be_taken_over {
         Condition::IfReachedLater
-    } else if is_later || cut.failures.last_turn.binary_search(&place).is_ok() {
+    } else if is_later || cut.last_turn.contains(&place) {
         Condition::IfReached
     } else {
         Condition::Always
@@ -343,7 +339,7 @@ fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> V
             return None;
         };
         let returns = match cut.places.contains(&place) {
-            true => is_beside_start || cut.failures.last_turn.binary_search(&place).is_ok(),
+            true => is_beside_start || cut.last_turn.contains(&place),
             false => past.timers.get(&id) == Some(&due) || (place < since && fired.contains(&id)),
         };
         (returns && due <= now).then_some(OverdueTimer { place, due })

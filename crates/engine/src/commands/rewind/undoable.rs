@@ -7,8 +7,55 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::actions::{Entry, WorkKind, entries};
-use super::plan::{Before, RewindPlan};
-use crate::rewind::FromStep;
+use super::advice::{Advice, advise};
+use super::plan::{Before, Repeat, RewindPlan};
+use super::steps::Step;
+use crate::FeatureLevel;
+use crate::rewind::{FromStep, Subject};
+
+/// Actions that followed a failure, and may have undone earlier ones whose results a rewind keeps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Compensation {
+    /// The step that has failed.
+    pub failed: Step,
+    /// The actions after its failure.
+    pub later: Vec<Repeat>,
+    /// The actions that they may have undone.
+    pub undoable: Undoable,
+}
+
+impl Compensation {
+    /// Returns the one that the plain rewind with this `plan` ignores, because it runs the failed step again and not the earlier ones.
+    #[must_use]
+    pub fn ignored_by(subject: &Subject, plan: &RewindPlan, level: FeatureLevel) -> Option<Self> {
+        let advice = advise(subject, level)?;
+        // The failure stays in the history, so the code does not get past it.
+        if matches!(advice, Advice::FromCall { .. }) {
+            return None;
+        }
+        Self::of(subject, advice).filter(|it| !it.undoable.kept_by(plan).is_empty())
+    }
+
+    /// Returns the one with which a failed instance has reacted to the failure of a child. A rewind of the child ignores it.
+    #[must_use]
+    pub fn for_child(parent: &Subject, level: FeatureLevel) -> Option<Self> {
+        let found = Self::of(parent, advise(parent, level)?);
+        found.filter(|it| it.failed.kind == WorkKind::Child && !it.undoable.is_empty())
+    }
+
+    fn of(subject: &Subject, advice: Advice) -> Option<Self> {
+        match advice {
+            Advice::Rewind | Advice::FixCode => None,
+            Advice::RewindUnlessUndone { failed, later }
+            | Advice::RewindOrFromCall { failed, later }
+            | Advice::FromCall { failed, later, .. } => Some(Self {
+                undoable: Undoable::before(&subject.events, later.first()?.place),
+                failed,
+                later,
+            }),
+        }
+    }
+}
 
 /// The actions that had taken effect when the error handling began.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

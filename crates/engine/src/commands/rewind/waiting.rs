@@ -7,7 +7,7 @@ use bytes::Bytes;
 use longhaul_types::{ExecutionId, Feature, InstanceId, Timestamp};
 
 use super::super::context::Context;
-use super::super::{locks, timers};
+use super::super::{descendants, locks, timers};
 use super::children::Calls;
 use super::past::{Past, Request, Scheduled};
 use super::{calls, late, withdrawn};
@@ -276,6 +276,7 @@ pub(super) fn for_children(
     let calls = context
         .has(Feature::RewindKeepsCompletedChildren)
         .then(|| Calls::of(events));
+    let origin = descendants::origin_for_links(context, key)?;
     for (task_id, (child, failed)) in &past.children {
         let instance = context.tables.instance_mut(key)?.expect("being rewound");
         if let Some(failed) = impossible_child(at, *task_id, child.instance.as_str(), &child.name) {
@@ -302,6 +303,7 @@ pub(super) fn for_children(
         let parent = ParentLink {
             instance: key.id.clone(),
             execution: execution.clone(),
+            origin: origin.clone(),
             task_id: *task_id,
             seq,
             info,
@@ -326,6 +328,7 @@ pub(super) fn for_children(
             failed: *failed && calls.as_ref().is_none_or(|it| it.has_failure_of(child)),
             undo,
             reopen: options.reopen,
+            drop_kept_events: options.drop_kept_events,
         }));
         context.send(InstanceKey::new(key.hub, child.instance.clone()), body);
     }

@@ -12,6 +12,8 @@
 //! | child | it [follows its parent](super::children) |
 //!
 //! Actions in later turns follow from the steps that have run again, as in a `finally` block, and are carried out.
+//!
+//! The same holds for the actions that a worker has decided after a termination. A child among them that was terminated too continues.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -86,6 +88,7 @@ pub(super) fn remember<'a>(
             event: Bytes::copy_from_slice(event),
             result: result.map(|it| Bytes::copy_from_slice(it)),
             awaits,
+            follows_termination: instance.status == Status::Terminated,
         }
     });
     let mut withdrawn: Vec<Withdrawn> = withdrawn.collect();
@@ -149,9 +152,16 @@ pub(crate) fn take_repeated(
         return Ok(repeated);
     }
     let lacks_inputs = instance.dialect.is_written_by_clients();
+    let identify = |event: &Bytes, execution: &ExecutionId, follows_termination: bool| {
+        let identity = match follows_termination {
+            true => identity_without_id(event, execution, &key.id),
+            false => identity(event, execution, lacks_inputs),
+        };
+        (follows_termination, identity)
+    };
     let mut withdrawn = BTreeMap::<_, VecDeque<Withdrawn>>::new();
     for it in instance.edit_handover(|it| std::mem::take(&mut it.withdrawn)) {
-        let identity = identity(&it.event, &it.execution, lacks_inputs);
+        let identity = identify(&it.event, &it.execution, it.follows_termination);
         withdrawn.entry(identity).or_default().push_back(it);
     }
     let mut running = BTreeMap::new();
@@ -166,8 +176,11 @@ pub(crate) fn take_repeated(
     for mut event in Frames::new(repeated.history.clone()).map_while(Result::ok) {
         if let Some(action) = Action::of(&event) {
             let (id, index) = (id_of(&event), next_index(&mut indexes, &action));
-            let identity = identity(&event, &turn.execution, lacks_inputs);
-            if let Some(earlier) = withdrawn.get_mut(&identity).and_then(VecDeque::pop_front) {
+            let earlier = [false, true].into_iter().find_map(|follows_termination| {
+                let identity = identify(&event, &turn.execution, follows_termination);
+                withdrawn.get_mut(&identity)?.pop_front()
+            });
+            if let Some(earlier) = earlier {
                 if action.kind == WorkKind::Activity {
                     let takeover = of_activity(&earlier, id, &mut running);
                     taken_activities.extend(takeover.is_some().then_some(id));
@@ -218,6 +231,26 @@ fn identity(
     let is_task = matches!(action.kind, WorkKind::Activity | WorkKind::Child);
     let id = (lacks_inputs && is_task && action.input.is_none()).then(|| id_of(event));
     Some((action, id))
+}
+
+/// Does the same as [`identity`] for an action whose id is known to change, so that nothing that derives from the id counts.
+fn identity_without_id(
+    event: &Bytes,
+    execution: &ExecutionId,
+    parent: &InstanceId,
+) -> Option<(Action, Option<i32>)> {
+    let mut action = Action::of(event)?;
+    // Source: the default id of a child is the action id, after the parent's execution or, in Python, after the parent's id.
+    let is_derived = |child: &mut String| {
+        child.rsplit_once(':').is_some_and(|(prefix, id)| {
+            [execution.as_str(), parent.as_str()].contains(&prefix)
+                && u32::from_str_radix(id, 16).is_ok()
+        })
+    };
+    if action.kind == WorkKind::Child {
+        action.target.take_if(is_derived);
+    }
+    Some((action, None))
 }
 
 /// The receiver of a message, and the name of its orchestration, operation or event.
@@ -338,7 +371,12 @@ pub(crate) fn take_over(
                 };
                 instance.children.inline.insert(seq, awaited);
                 let link = Arc::unwrap_or_clone(link);
-                creation.parent = Some(Arc::new(ParentLink { seq, ..link }));
+                let origin = super::super::descendants::origin_for_links(context, key)?;
+                creation.parent = Some(Arc::new(ParentLink {
+                    seq,
+                    origin,
+                    ..link
+                }));
                 let body = MessageBody::Rewind(Box::new(RewindChild {
                     reason: None,
                     creation: *creation,
@@ -346,7 +384,8 @@ pub(crate) fn take_over(
                     previous_task_id: Some(id_of(&earlier.event)),
                     failed: false,
                     undo: Undo::UnhandledFailures,
-                    reopen: false,
+                    reopen: earlier.follows_termination,
+                    drop_kept_events: false,
                 }));
                 context.send(InstanceKey::new(key.hub, child), body);
             }

@@ -42,8 +42,10 @@ use crate::steps::{Step, mixes};
 /// The file in which proptest stores failed cases.
 const REGRESSIONS: &str = "tests/suite/model/regressions.txt";
 
-const LEVELS: [FeatureLevel; 3] = [
+const LEVELS: [FeatureLevel; 5] = [
     FeatureLevel::CURRENT,
+    FeatureLevel::V0_5,
+    FeatureLevel::V0_4,
     FeatureLevel::V0_3,
     FeatureLevel::V0_2,
 ];
@@ -106,6 +108,13 @@ proptest! {
     }
 
     #[test]
+    fn events_outlast_terminations_as_the_model_says(
+        steps in vec(mixes::terminations(), 1..60)
+    ) {
+        agree(&steps);
+    }
+
+    #[test]
     fn rewinds_after_retry_policies_go_as_the_model_says(steps in mixes::retries()) {
         agree(&steps);
     }
@@ -115,13 +124,17 @@ proptest! {
 fn noticed(slip: Slip) -> Option<(usize, String)> {
     let mut runner = TestRunner::deterministic();
     let many = |step| vec(step, 40..80).boxed();
-    let strategies = [
-        many(mixes::anything()),
-        many(mixes::failures()),
-        many(mixes::sections()),
-        many(mixes::generations()),
-        mixes::retries().boxed(),
-    ];
+    let strategies = match slip {
+        // The other mixes rarely reopen an instance that has kept events.
+        Slip::OnlyFailuresKeepEvents => vec![many(mixes::terminations())],
+        _ => vec![
+            many(mixes::anything()),
+            many(mixes::failures()),
+            many(mixes::sections()),
+            many(mixes::generations()),
+            mixes::retries().boxed(),
+        ],
+    };
     (0..RUNS).find_map(|run| {
         let steps = strategies[run % strategies.len()].new_tree(&mut runner);
         let steps = steps.expect("steps can be drawn");

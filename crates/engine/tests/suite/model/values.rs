@@ -224,6 +224,8 @@ pub(crate) enum Reply {
     NeedsStep,
     /// The instance was terminated before its first turn.
     NeverRan,
+    /// The instance has ended with this status, so it takes no event.
+    Ended(Status),
     Refused,
     Purged {
         count: u32,

@@ -105,7 +105,7 @@ impl Player {
                 .instance(name)
                 .map(|it| InstanceView::of(&key, it));
             let is_certain = is_certain && child.condition == Condition::Always;
-            let fate = child.fate(&Cluster::key(id).id, view.as_ref());
+            let fate = child.fate(&self.world.cluster.view(id), view.as_ref());
             if matches!(fate, ChildFate::StartsAgain(_))
                 || child.condition == Condition::IfReachedLater
             {
@@ -284,6 +284,7 @@ fn reopen(from: Option<rewind::FromStep>) -> RewindOptions {
         from,
         reopen: true,
         if_execution: None,
+        drop_kept_events: false,
     }
 }
 
@@ -311,6 +312,36 @@ proptest! {
         prop_assert_eq!(player.status(), Status::Completed);
         let runs: Vec<_> = player.world.runs.iter().map(|it| (&it.name, &it.input)).collect();
         prop_assert_eq!(BTreeSet::from_iter(&runs).len(), runs.len());
+    }
+
+    #[test]
+    fn a_tree_that_its_workers_have_terminated_does_the_same_as_an_undisturbed_one(
+        case in cases(),
+        recurse: bool,
+        is_recorded: bool,
+    ) {
+        let runs = |world: &World| {
+            let mut runs = Vec::from_iter(world.runs.iter().map(|it| (it.name.clone(), it.input.clone())));
+            runs.sort();
+            runs
+        };
+        let [mut undisturbed, mut player] = [(); 2].map(|()| Player::new(&case));
+        undisturbed.world.mend();
+        undisturbed.world.drain(None);
+
+        player.world.mend();
+        player.world.records_steps_after_termination = is_recorded;
+        (0..=case.choice / 3).for_each(|_| player.world.step());
+        player.world.terminate(recurse);
+        let status = player.world.run();
+        (0..case.choice % 3).for_each(|_| player.world.step());
+        let first = player.world.runs.len();
+        if status == Status::Terminated {
+            player.rewind(ROOT, reopen(None));
+        }
+        player.check(first);
+        prop_assert_eq!(player.status(), Status::Completed);
+        prop_assert_eq!(runs(&player.world), runs(&undisturbed.world));
     }
 
     #[test]

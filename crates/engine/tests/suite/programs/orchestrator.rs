@@ -84,7 +84,14 @@ pub(crate) fn decide(program: &Rc<Step>, path: &str, manner: Manner, turn: &Turn
     turn.new.iter().map(|event| decode(event)).for_each(take);
     replay.go_on();
     let mut actions = std::mem::take(&mut *replay.0.decided.borrow_mut());
-    if let Some(outcome) = end.take() {
+    if let Some(id) = replay.0.termination.get() {
+        let terminated = Action::Complete {
+            status: Status::Terminated,
+            result: None,
+            failure: None,
+        };
+        actions.insert(id, terminated);
+    } else if let Some(outcome) = end.take() {
         let (status, failure) = match outcome {
             Ok(()) => (Status::Completed, None),
             Err(error) => (Status::Failed, Some(error.details(manner))),
@@ -108,6 +115,8 @@ struct State {
     manner: Manner,
     now: Cell<Timestamp>,
     last_id: Cell<i32>,
+    /// The action id that a termination has taken. Source: in Python, Go and .NET, the code still gets the results after it.
+    termination: Cell<Option<i32>>,
     /// Decisions that are not in the history, by action id.
     decided: RefCell<BTreeMap<i32, Action>>,
     /// Results that no step has taken yet, by action id.
@@ -139,6 +148,9 @@ impl Replay {
                 });
             }
             EventType::ExecutionStarted(_) => return self.go_on(),
+            EventType::ExecutionTerminated(_) => {
+                return self.0.termination.set(Some(self.next_id()));
+            }
             EventType::TaskScheduled(it) => return self.confirm(id, &it.name, past),
             EventType::TimerCreated(_) => return self.confirm(id, "timer", past),
             EventType::SubOrchestrationInstanceCreated(it) => {

@@ -27,6 +27,8 @@ pub(super) struct World {
     pub(super) runs: Vec<Run>,
     /// Whether only the copies of a task with an even number fail.
     pub(super) spares_odd_copies: bool,
+    /// Whether the steps that follow a termination are recorded and carried out, as by leaders before release 0.6.
+    pub(super) records_steps_after_termination: bool,
     manner: Manner,
     programs: BTreeMap<String, Rc<Step>>,
     /// Number of attempts that fail, by name of the task.
@@ -69,6 +71,7 @@ impl World {
             cluster,
             runs: Vec::new(),
             spares_odd_copies: false,
+            records_steps_after_termination: false,
             manner,
             programs,
             failing,
@@ -112,6 +115,19 @@ impl World {
         };
         let reply = self.cluster.rewind_with(ROOT, FromStep::first(step).into());
         assert_eq!(reply, Reply::Done);
+    }
+
+    /// Asks for the termination of the orchestration, which then gets it in its next turn.
+    pub(super) fn terminate(&mut self, recurse: bool) {
+        let (key, output) = (Cluster::key(ROOT), None);
+        self.apply(
+            &Cluster::key(ROOT),
+            Command::Terminate {
+                key,
+                output,
+                recurse,
+            },
+        );
     }
 
     /// Completes work until the orchestration has ended.
@@ -191,7 +207,10 @@ impl World {
     }
 
     pub(super) fn take_turn(&mut self, key: &InstanceKey) {
-        let turn = self.cluster.take(key.id.as_str()).expect("ready");
+        let mut turn = self.cluster.take(key.id.as_str()).expect("ready");
+        turn.context
+            .termination
+            .take_if(|_| self.records_steps_after_termination);
         let name = &turn.context.name;
         if turn.context.history_events == 0 {
             self.runs.push(Run {

@@ -64,6 +64,7 @@ fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply)
         | Reply::NotEnded(_)
         | Reply::NotFailed(_)
         | Reply::NotRewound(_)
+        | Reply::NotRaised(_)
         | Reply::Refused => true,
     };
     if refused {
@@ -95,7 +96,6 @@ fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
         assert!(instance.timers.is_empty());
         for message in &instance.inbox.head {
             let kind = kind_name(&decode(&message.event));
-            assert!(instance.status == Status::Failed || kind != "EventRaised");
             assert!(matches!(
                 kind,
                 "TaskCompleted" | "EntityOperationCompleted" | "EventRaised"
@@ -104,7 +104,7 @@ fn end_is_final(instance: &Instance, history: &[HistoryEvent]) {
     }
 }
 
-/// SYS-21: the external events that an instance has not processed stay in its inbox, in order, from its failure through its rewind.
+/// SYS-21: the external events that an instance has not processed stay in its inbox, in order, from its end through its rewind.
 fn late_events_are_kept(
     before: &MemTables,
     key: &InstanceKey,
@@ -119,13 +119,17 @@ fn late_events_are_kept(
             .filter(|it| kind_name(&decode(it)) == "EventRaised")
             .collect()
     };
-    let stays_failed = new.status == Status::Failed && new.execution == old.execution;
-    let is_rewound = old.status == Status::Failed && new.rewound && new.turns == old.turns + 1;
-    if !stays_failed && !is_rewound {
+    let stays_ended = new.status.is_terminal() && new.execution == old.execution;
+    let is_rewound = old.status.is_terminal() && new.rewound && new.turns == old.turns + 1;
+    if !stays_ended && !is_rewound {
         return;
     }
     let kept = events(new, 0);
-    if !before.partition.level.has(Feature::LateEvents) {
+    let feature = match if is_rewound { old.status } else { new.status } {
+        Status::Failed => Feature::LateEvents,
+        _ => Feature::AcknowledgedEvents,
+    };
+    if !before.partition.level.has(feature) {
         assert!(
             is_rewound || kept.is_empty(),
             "{key:?}: kept before the upgrade"
@@ -133,7 +137,7 @@ fn late_events_are_kept(
         return;
     }
     let consumed = match command {
-        Command::CompleteTurn(turn) if turn.key == *key && old.status != Status::Failed => {
+        Command::CompleteTurn(turn) if turn.key == *key && !old.status.is_terminal() => {
             turn.consumed
         }
         _ => 0,

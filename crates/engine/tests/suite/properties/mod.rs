@@ -54,7 +54,13 @@ fn live_and_heal(level: FeatureLevel, steps: &[Step]) {
 }
 
 fn any_level() -> impl Strategy<Value = FeatureLevel> {
-    prop_oneof![1 => Just(FeatureLevel::V0_2), 1 => Just(FeatureLevel::V0_3), 2 => Just(FeatureLevel::CURRENT)]
+    prop_oneof![
+        1 => Just(FeatureLevel::V0_2),
+        1 => Just(FeatureLevel::V0_3),
+        1 => Just(FeatureLevel::V0_4),
+        1 => Just(FeatureLevel::V0_5),
+        4 => Just(FeatureLevel::CURRENT),
+    ]
 }
 
 fn anything() -> BoxedStrategy<Step> {
@@ -107,13 +113,16 @@ proptest! {
 
     #[test]
     fn the_same_log_gives_the_same_state_replies_and_effects(
+        level in any_level(),
         steps in vec(anything(), 1..80)
     ) {
         let mut world = World::new();
+        world.cluster.set_level(level);
         for step in &steps {
             world.take(step);
         }
         let mut replica = Cluster::new(2);
+        replica.set_level(level);
         for (partition, log) in world.cluster.log.iter().enumerate() {
             let outcomes = &world.outcomes[partition];
             prop_assert_eq!(log.len(), outcomes.len());
@@ -172,8 +181,10 @@ proptest! {
     fn pages_of_outstanding_work_of_any_size_say_the_same(
         steps in vec(anything(), 1..60),
         limit in 1usize..5,
+        level in any_level(),
     ) {
         let mut world = World::new();
+        world.cluster.set_level(level);
         for step in &steps {
             world.take(step);
         }

@@ -398,6 +398,7 @@ impl World {
                         from: step.flatten().map(|it| it.as_start()),
                         reopen: true,
                         if_execution: None,
+                        drop_kept_events: false,
                     }),
                 }
             }

@@ -129,7 +129,7 @@ fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static
 
 /// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
 fn fate(cluster: &mut Cluster) -> ChildFate {
-    let (parent, child) = (Cluster::key(PARENT), Cluster::key(CHILD));
+    let child = Cluster::key(CHILD);
     let plan = cluster.plan(PARENT, &RewindOptions::default());
     let before = cluster
         .instance(CHILD)
@@ -137,7 +137,7 @@ fn fate(cluster: &mut Cluster) -> ChildFate {
     let [planned] = &plan.expect("no step is named").children[..] else {
         panic!("the parent waits for one child");
     };
-    let fate = planned.fate(&parent.id, before.as_ref());
+    let fate = planned.fate(&cluster.view(PARENT), before.as_ref());
 
     rewind(cluster, PARENT);
     let after = cluster.live(CHILD);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use longhaul_engine::command::DueTimer;
 use longhaul_engine::rewind::{Before, ChildFate, FromStep, Obstacle, RewindOptions};
-use longhaul_engine::turn::Action;
+use longhaul_engine::turn::{Action, Answer, Decided};
 use longhaul_engine::{Command, Dialect, FeatureLevel, InstanceView, Reply, RequestId, Status};
 use longhaul_proto::sidecar::history_event::EventType;
 
 use super::complete;
-use super::stage::{ORDER, activity, child, order, reopen};
+use super::stage::{ORDER, activity, child, order, reopen, signal};
 use crate::support::{Cluster, START, kind_name};
 
 const CURRENT: FeatureLevel = FeatureLevel::CURRENT;
@@ -113,7 +113,7 @@ fn a_completed_instance_runs_again_from_a_call_with_or_without_its_later_events(
             (plan.kept, plan.dropped_events.len()),
             (1, usize::from(drop_events))
         );
-        assert!(plan.has_lost_events && !plan.runs_nothing);
+        assert!(!plan.runs_nothing);
 
         assert_eq!(cluster.rewind_with(ORDER, options), Reply::Done);
         let mut expected = vec!["ExecutionStarted", "TaskScheduled", "TaskCompleted"];
@@ -183,9 +183,9 @@ fn a_terminated_instance_continues_with_its_unprocessed_results_and_failures() {
     cluster.apply(0, suspend);
     cluster.turn(ORDER, vec![]);
     cluster.finish(ORDER, "Pay", 2, Ok(()));
-    cluster.raise(ORDER, "Lost");
+    cluster.raise(ORDER, "Kept");
     cluster.terminate_at_once(ORDER, false);
-    cluster.raise(ORDER, "Lost");
+    cluster.raise(ORDER, "Rejected");
     cluster.pass(Duration::from_secs(60));
 
     let plan = cluster.plan(ORDER, &reopen()).expect("possible");
@@ -197,11 +197,11 @@ fn a_terminated_instance_continues_with_its_unprocessed_results_and_failures() {
     assert_eq!(repeats, [("Ship", Before::Unknown)]);
     let overdue: Vec<_> = plan.overdue_timers.iter().map(|it| it.due).collect();
     assert_eq!(overdue, [START + Duration::from_secs(10)]);
-    assert!(plan.has_lost_events && plan.kept == 1);
+    assert_eq!(plan.kept, 1);
 
     assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
     assert_eq!(cluster.activities(ORDER), ["Ship"]);
-    assert_eq!(cluster.news(ORDER), ["done 2", "TimerFired"]);
+    assert_eq!(cluster.news(ORDER), ["done 2", "EventRaised", "TimerFired"]);
     assert_eq!(cluster.live(ORDER).timers.len(), 1);
     assert_eq!(
         kinds(&mut cluster, ORDER)[6..],
@@ -272,7 +272,7 @@ fn with_child() -> Cluster {
 fn revive(mut cluster: Cluster) -> ChildFate {
     let plan = cluster.plan(ORDER, &reopen()).expect("possible");
     let view = InstanceView::of(&Cluster::key("kid"), cluster.live("kid"));
-    let fate = plan.children[0].fate(&Cluster::key(ORDER).id, Some(&view));
+    let fate = plan.children[0].fate(&cluster.view(ORDER), Some(&view));
     assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
     assert_eq!(cluster.activities("kid"), ["Ship"]);
     assert!(kinds(&mut cluster, "kid").contains(&"TaskCompleted"));
@@ -305,6 +305,83 @@ fn a_terminated_child_continues_when_its_parent_is_reopened() {
     cluster.apply(0, terminate);
     cluster.turn(ORDER, vec![(2, complete(Status::Terminated))]);
     assert_eq!(revive(cluster), ChildFate::Continues);
+}
+
+const LEDGER: &str = "@ledger@main";
+
+/// Returns an order whose worker has got a termination and then a result, and has gone on with a signal, a child and an activity.
+/// Leaders before release 0.6 have recorded such steps.
+fn gone_on(level: FeatureLevel, is_recorded: bool, recurse: bool) -> Cluster {
+    let mut cluster = order(1, level, vec![activity("Pay")]);
+    let (key, output) = (Cluster::key(ORDER), None);
+    cluster.apply(
+        0,
+        Command::Terminate {
+            key,
+            output,
+            recurse,
+        },
+    );
+    cluster.finish(ORDER, "Pay", 1, Ok(()));
+    let mut turn = cluster.take(ORDER).expect("ready");
+    turn.context.termination.take_if(|_| is_recorded);
+    let actions = [
+        complete(Status::Terminated),
+        signal(LEDGER, "book"),
+        child("order:0004"),
+        activity("Ship"),
+    ];
+    let answer = Answer {
+        actions: (2..)
+            .zip(actions)
+            .map(|(id, action)| Decided { id, action })
+            .collect(),
+        ..Answer::default()
+    };
+    cluster.answer(&turn, answer);
+    cluster
+}
+
+#[test]
+fn the_steps_after_a_termination_are_neither_recorded_nor_carried_out() {
+    let mut cluster = gone_on(CURRENT, false, false);
+    assert_eq!(
+        kinds(&mut cluster, ORDER)[2..],
+        ["ExecutionTerminated", "TaskCompleted", "ExecutionCompleted"]
+    );
+    assert!(cluster.instance("order:0004").is_none());
+    assert_eq!(cluster.operate(LEDGER, Ok(())), 0);
+}
+
+#[test]
+fn recorded_steps_after_a_termination_take_effect_once_under_their_new_ids() {
+    for recurse in [false, true] {
+        let mut cluster = gone_on(CURRENT, true, recurse);
+        assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
+        assert_eq!(
+            kinds(&mut cluster, ORDER)[2..],
+            ["TaskCompleted", "ExecutionRewound"]
+        );
+        assert!(cluster.activities(ORDER).is_empty());
+        let actions = [
+            signal(LEDGER, "book"),
+            child("order:0003"),
+            activity("Ship"),
+        ];
+        cluster.turn(ORDER, (2..).zip(actions).collect());
+        assert_eq!(cluster.operate(LEDGER, Ok(())), 1);
+        assert_eq!(cluster.activities(ORDER), ["Ship"]);
+        assert!(cluster.instance("order:0003").is_none());
+        cluster.turn("order:0004", vec![(1, complete(Status::Completed))]);
+        assert_eq!(cluster.news(ORDER), ["child done 3"]);
+    }
+}
+
+#[test]
+fn the_rules_of_the_previous_release_keep_the_steps_after_a_termination() {
+    let mut cluster = gone_on(FeatureLevel::V0_5, true, false);
+    assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
+    assert_eq!(cluster.activities(ORDER), ["Ship"]);
 }
 
 #[test]

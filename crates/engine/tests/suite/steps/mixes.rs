@@ -224,6 +224,29 @@ pub(crate) fn failures() -> BoxedStrategy<Step> {
     .boxed()
 }
 
+/// Mostly instances that are terminated while events wait, and then reopened.
+pub(crate) fn terminations() -> BoxedStrategy<Step> {
+    let choice = || {
+        prop_oneof![
+            2 => (0..IDS.len()).prop_map(|id| Choice::Send { id }),
+            1 => Just(Choice::UnnamedChild),
+            1 => (0..9_000_i32).prop_map(|millis| Choice::Timer { millis }),
+        ]
+        .boxed()
+    };
+    let manage = |how| pick().prop_map(move |pick| Step::Manage { pick, how });
+    prop_oneof![
+        2 => start(),
+        4 => pick().prop_map(|pick| Step::Raise { pick }),
+        4 => of_workers(move || work_of(choice()).boxed()),
+        2 => manage(Management::ForceTerminate),
+        2 => (pick(), any::<bool>()).prop_map(|(pick, recurse)| Step::Terminate { pick, recurse }),
+        3 => manage(Management::Reopen),
+        2 => of_the_world(),
+    ]
+    .boxed()
+}
+
 /// Mostly what retry policies do: a timer after each failure, and then another attempt or the end.
 pub(crate) fn retries() -> impl Strategy<Value = Vec<Step>> {
     let turn = |choices| Step::Turn {

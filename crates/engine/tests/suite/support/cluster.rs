@@ -183,6 +183,11 @@ impl Cluster {
         self.instance(id).expect("the instance exists")
     }
 
+    /// Returns the view of the instance, which must exist.
+    pub(crate) fn view(&self, id: &str) -> longhaul_engine::InstanceView {
+        longhaul_engine::InstanceView::of(&Self::key(id), self.live(id))
+    }
+
     /// Returns the instance's committed history, as a worker or a client reads it.
     pub(crate) fn history(&mut self, id: &str) -> Vec<HistoryEvent> {
         let runs = self.history_runs(id).into_iter();

@@ -1,5 +1,11 @@
 //! Golden transcripts: scripts for one partition or several, with the changes that their commands cause.
-//! `UPDATE_GOLDEN=1` rewrites the changes; review them before you commit them.
+//!
+//! The files in this folder show the current rules. Each also runs at the levels of earlier releases, whose logs must keep their
+//! results. Where the output of a release differs from that of the next, the folder of that release has a copy, with its own
+//! script. A transcript that begins with `# Since 0.5.` does not run at levels before that release.
+//!
+//! `UPDATE_GOLDEN=1` rewrites the changes, and adds and removes copies. Review them before you commit them: a new rule adds a copy
+//! of the old file for the previous release. If it changes a transcript without adding one, it lacks a check of the level.
 
 mod actions;
 mod batches;
@@ -11,9 +17,10 @@ mod rows;
 mod script;
 mod stage;
 
-use std::fs;
 use std::path::PathBuf;
+use std::{fs, iter};
 
+use longhaul_types::{FeatureLevel, Release};
 use script::{Part, parse};
 
 macro_rules! transcripts {
@@ -121,41 +128,68 @@ transcripts! {
     trap_96_trace_contexts
 }
 
-#[test]
-fn every_transcript_is_run() {
-    let files = fs::read_dir(directory()).expect("readable");
-    let mut names: Vec<String> = files
-        .map(|file| file.expect("readable").path())
-        .filter(|path| path.extension().is_some_and(|it| it == "txt"))
-        .map(|path| {
-            path.file_stem()
-                .expect("has a name")
-                .to_string_lossy()
-                .into_owned()
-        })
-        .collect();
-    names.sort();
-    let mut expected = NAMES.to_vec();
-    expected.sort_unstable();
-    assert_eq!(names, expected);
+/// Returns the releases whose rules each transcript runs under, the newest first. Release 0.1 has the level of 0.2.
+fn releases() -> impl Iterator<Item = Release> {
+    let earlier = Release::EARLIER.into_iter().skip(1).rev();
+    iter::once(Release::Current).chain(earlier)
 }
 
-fn directory() -> PathBuf {
-    PathBuf::from("tests/suite/transcripts")
+#[test]
+fn every_transcript_is_run() {
+    for release in releases() {
+        // A level without copies has no folder.
+        for file in fs::read_dir(directory(release)).into_iter().flatten() {
+            let name = file.expect("readable").file_name();
+            if let Some(name) = name.to_string_lossy().strip_suffix(".txt") {
+                assert!(
+                    NAMES.contains(&name),
+                    "{name}.txt of {release} is not listed"
+                );
+            }
+        }
+    }
+}
+
+fn directory(release: Release) -> PathBuf {
+    let current = PathBuf::from("tests/suite/transcripts");
+    match release {
+        Release::Current => current,
+        earlier => current.join(earlier.to_string()),
+    }
 }
 
 fn check(name: &str) {
-    let path = directory().join(format!("{name}.txt"));
-    let text = fs::read_to_string(&path).expect("the transcript exists");
-    let parts = parse(&text);
-    let mut stage = stage::Stage::new();
-    let actual = script::render(&parts, |command| stage.run(command));
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write(&path, actual).expect("writable");
-        return;
-    }
-    if actual != text {
-        panic!("{name}.txt: {}", first_difference(&parts, &parse(&actual)));
+    let updates = std::env::var_os("UPDATE_GOLDEN").is_some();
+    let mut newer: Option<String> = None;
+    for release in releases() {
+        let path = directory(release).join(format!("{name}.txt"));
+        let own = fs::read_to_string(&path).ok();
+        let text = own.as_ref().or(newer.as_ref());
+        let text = text.expect("the transcript exists");
+        let parts = parse(text);
+        let mut stage = stage::Stage::new(FeatureLevel::of_protocol(release.protocol()));
+        let actual = script::render(&parts, |command| stage.run(command));
+        let needs_file = newer.as_ref() != Some(&actual);
+        if !updates {
+            assert!(
+                actual == *text,
+                "{name}.txt at the level of {release}: {}",
+                first_difference(&parts, &parse(&actual))
+            );
+            assert!(
+                needs_file || own.is_none(),
+                "{release}/{name}.txt is the same as at the next level"
+            );
+        } else if needs_file {
+            fs::create_dir_all(directory(release)).expect("writable");
+            fs::write(&path, &actual).expect("writable");
+        } else if own.is_some() {
+            fs::remove_file(&path).expect("writable");
+        }
+        if actual.starts_with(&format!("# Since {release}.")) {
+            return;
+        }
+        newer = Some(actual);
     }
 }
 

@@ -11,6 +11,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
     match reply {
         Reply::Moved => "moved".into(),
         Reply::NotRewound(obstacle) => format!("not rewound, {obstacle:?}"),
+        Reply::NotRaised(obstacle) => format!("not raised, {obstacle:?}"),
         Reply::Done | Reply::Replaced => "done".to_owned(),
         Reply::NotFound => "not found".to_owned(),
         Reply::AlreadyExists(is) => format!("already exists, {}", status(*is)),
@@ -100,6 +101,10 @@ pub(crate) fn message(message: &Message) -> String {
                 ChildEnd::Failed(details) => format!("failed {}", failure_text(&failure(details))),
             };
             format!("child {seq} of {execution} {end}")
+        }
+        MessageBody::ChildReport(report) => {
+            let state = report.open_under.as_ref().map_or("closed", |_| "open");
+            format!("child {} of {} is {state}", report.seq, report.execution)
         }
         MessageBody::Terminate {
             output,

@@ -33,7 +33,7 @@ use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::effects::Outcome;
 use longhaul_engine::turn::Answer;
-use longhaul_engine::{Command, Entity, InstanceKey, outstanding};
+use longhaul_engine::{Command, Entity, FeatureLevel, InstanceKey, outstanding};
 
 use super::actions::action;
 use super::batches::batch_answer;
@@ -49,6 +49,7 @@ use crate::support::{
 /// The partitions of one transcript, and the leased work.
 pub(crate) struct Stage {
     cluster: Cluster,
+    level: FeatureLevel,
     turns: BTreeMap<String, Turn>,
     batches: BTreeMap<String, Batch>,
     /// Execution ids that the engine derived, in the order in which they were seen.
@@ -56,9 +57,12 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(level: FeatureLevel) -> Self {
+        let mut cluster = Cluster::new(1);
+        cluster.set_level(level);
         Self {
-            cluster: Cluster::new(1),
+            cluster,
+            level,
             turns: BTreeMap::new(),
             batches: BTreeMap::new(),
             derived: Vec::new(),
@@ -78,6 +82,7 @@ impl Stage {
         match line.word(0) {
             "partitions" => {
                 self.cluster = Cluster::new(line.number(1));
+                self.cluster.set_level(self.level);
                 String::new()
             }
             "at" => {

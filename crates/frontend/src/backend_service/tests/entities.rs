@@ -1,6 +1,9 @@
 //! Tests entities that clients run, and orchestrations that call them with either protocol.
 
+use longhaul_dispatch::NextMismatch;
+use longhaul_engine::InstanceKey;
 use longhaul_proto::backend::v1::complete_instance_work_item_response::Request as Told;
+use longhaul_types::{HubId, InstanceId};
 
 use super::*;
 
@@ -197,7 +200,7 @@ async fn a_classic_signal_that_is_sent_twice_is_one() {
 
 /// The client has the refused state in its memory, and would run the next operation on it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_that_is_too_large_ends_the_session_and_fails_one_operation() {
+async fn a_state_that_is_too_large_ends_the_session_and_holds_one_signal() {
     let node = node().await;
     let mut client = node.backend();
     for operation in ["large", "small"] {
@@ -206,7 +209,16 @@ async fn a_state_that_is_too_large_ends_the_session_and_fails_one_operation() {
             .expect("signalled");
     }
     let mut host = Host::connect(node.backend()).await;
-    for operations in [2, 1] {
+    for (operations, is_held) in [(2, false), (1, false), (1, true)] {
+        if is_held {
+            let rejected = add(&mut client, "@counter@a", signal("new")).await;
+            let rejected = rejected.expect_err("the entity is blocked");
+            assert_eq!(rejected.code(), tonic::Code::ResourceExhausted);
+            let key = InstanceKey::new(HubId(1), InstanceId::trusted("@counter@a"));
+            let partitions = node.partitions.all_hosted().into_iter();
+            let given_up = partitions.flat_map(|it| it.retry_held(&key, NextMismatch::Fails));
+            assert_eq!(given_up.sum::<u32>(), 1);
+        }
         let (batch, token) = host.batch().await;
         assert_eq!(batch.operation_requests.len(), operations);
         let large = CompleteEntityWorkItemRequest {

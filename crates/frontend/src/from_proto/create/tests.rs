@@ -168,6 +168,7 @@ fn what_is_malformed_is_refused_with_a_sentence_that_names_it() {
             CreateInstanceRequest {
                 orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy {
                     replaceable_status: vec![1, 99],
+                    action: 0,
                 }),
                 ..request()
             },
@@ -209,8 +210,10 @@ fn a_start_that_is_not_in_the_future_is_no_scheduled_start() {
 #[test]
 fn the_reuse_policy_tells_absent_from_empty_and_ignores_what_nothing_has() {
     let policy = |replaceable_status: Option<Vec<i32>>| {
-        let policy = replaceable_status
-            .map(|replaceable_status| OrchestrationIdReusePolicy { replaceable_status });
+        let policy = replaceable_status.map(|replaceable_status| OrchestrationIdReusePolicy {
+            replaceable_status,
+            action: 0,
+        });
         reuse_policy(policy)
     };
     assert_eq!(policy(None), Ok(ReusePolicy::Default));
@@ -226,13 +229,27 @@ fn the_reuse_policy_tells_absent_from_empty_and_ignores_what_nothing_has() {
 }
 
 #[test]
-fn the_action_old_clients_send_in_the_policy_is_ignored() {
-    // replaceableStatus: [COMPLETED], then the reserved field 2 with the value 1.
-    let policy = OrchestrationIdReusePolicy::decode(&[0x0A, 1, 1, 0x10, 1][..]).expect("decodes");
-    assert_eq!(
-        reuse_policy(Some(policy)),
-        Ok(ReusePolicy::Replace(vec![Status::Completed]))
-    );
+fn a_missing_action_means_error_only_for_the_old_go_sdk() {
+    use CreateOrchestrationAction::{Error, Ignore, Terminate};
+    for (agent, action, meant) in [
+        ("grpc-go/1.56.3", 0, Some(Error)),
+        ("grpc-go/1.56.3", 1, Some(Ignore)),
+        ("durabletask-go/1.0.0 grpc-go/1.75.0", 0, None),
+        ("grpc-python/1.76.0", 0, None),
+        ("", 2, Some(Terminate)),
+        ("", 3, Some(Error)),
+    ] {
+        let policy = OrchestrationIdReusePolicy {
+            replaceable_status: vec![1],
+            action,
+        };
+        let request = CreateInstanceRequest {
+            orchestration_id_reuse_policy: Some(policy),
+            ..request()
+        };
+        assert_eq!(reuse_action(&request, agent), meant, "{agent}: {action}");
+    }
+    assert_eq!(reuse_action(&request(), "grpc-go/1.56.3"), None);
 }
 
 #[test]

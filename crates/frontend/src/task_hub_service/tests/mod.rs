@@ -2,6 +2,7 @@
 
 mod elsewhere;
 mod entities;
+mod exporting;
 mod limits;
 mod purging;
 mod queries;

@@ -1,9 +1,12 @@
-//! Starts that clients repeat because they have not received the first response.
+//! Starts with an ID that is in use: repeated requests, and the actions of reuse policies.
 
-use longhaul_proto::sidecar::CreateInstanceRequest;
+use longhaul_proto::sidecar::{
+    CreateInstanceRequest, CreateOrchestrationAction, OrchestrationIdReusePolicy,
+    OrchestrationStatus,
+};
 use tonic::{Code, Request};
 
-use super::{state, terminate};
+use super::{start, state, terminate};
 use crate::Config;
 use crate::testing::Node;
 
@@ -45,5 +48,51 @@ async fn a_start_that_the_clients_library_repeats_has_one_effect() {
         .expect("the same");
     let ended = state(&mut client, "a").await.expect("there");
     assert_eq!(ended.execution_id, begun.execution_id);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_action_of_a_reuse_policy_applies_to_the_listed_statuses_only() {
+    use CreateOrchestrationAction::{Error, Ignore, Terminate};
+    use OrchestrationStatus::{Pending, Terminated};
+    let node = Node::start(Config::default()).await;
+    let mut client = node.client();
+    let cases = [
+        (Error, Pending, Pending, Code::AlreadyExists),
+        (Error, Terminated, Terminated, Code::AlreadyExists),
+        (Ignore, Pending, Pending, Code::Ok),
+        (Ignore, Terminated, Terminated, Code::Ok),
+        (Ignore, Pending, Terminated, Code::AlreadyExists),
+        (Terminate, Pending, Pending, Code::Ok),
+        (Terminate, Terminated, Terminated, Code::Ok),
+        (Terminate, Pending, Terminated, Code::AlreadyExists),
+        (Terminate, Terminated, Pending, Code::AlreadyExists),
+    ];
+    for (action, listed, existing, code) in cases {
+        let id = format!("{action:?}-{listed:?}-{existing:?}");
+        start(&mut client, &id).await;
+        if existing == Terminated {
+            terminate(&mut client, &id).await;
+        }
+        let mut request = Request::new(CreateInstanceRequest {
+            instance_id: id.clone(),
+            name: "Second".to_owned(),
+            orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy {
+                replaceable_status: vec![listed.into()],
+                action: action.into(),
+            }),
+            ..Default::default()
+        });
+        let agent = "grpc-go/1.56.3".parse().expect("a header value");
+        request.metadata_mut().insert("x-user-agent", agent);
+        let started = client.start_instance(request).await;
+        assert_eq!(
+            started.map_or_else(|it| it.code(), |_| Code::Ok),
+            code,
+            "{id}"
+        );
+        let is_replaced = state(&mut client, &id).await.expect("there").name == "Second";
+        assert_eq!(is_replaced, action == Terminate && code == Code::Ok, "{id}");
+    }
     node.stop().await;
 }

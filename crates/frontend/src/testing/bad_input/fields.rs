@@ -164,6 +164,9 @@ fn by_hand(world: &World, row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
     if *rule == rules::NOT_ENDED {
         return named("pending", text("instanceId", LIVE));
     }
+    if *rule == rules::FINISHED {
+        return named("terminated", text("instanceId", ENDED));
+    }
     if *rule == rules::NOT_FAILED {
         return vec![
             ("pending".to_owned(), text("instanceId", LIVE)),

@@ -85,23 +85,16 @@ fn spellings_with_one_meaning_become_the_plain_syntax() {
 }
 
 #[test]
-fn spellings_that_select_more_than_in_an_earlier_release_have_a_warning() {
-    for (typed, plain, says) in [
-        ("created<=2026-12-31", "created<2027-01-01", "the day"),
-        ("ended<=yesterday", "ended<2026-12-18", "the day"),
-        ("error:'amount'", r#"error:"amount""#, "the quotes"),
-        ("custom:`amount`", r#"custom:"amount""#, "the quotes"),
-        ("input:“amount”", r#"input:"amount""#, "the quotes"),
+fn days_with_an_inclusive_bound_and_words_in_other_quotes_have_one_meaning() {
+    for (typed, plain) in [
+        ("created<=2026-12-31", "created<2027-01-01"),
+        ("ended<=yesterday", "ended<2026-12-18"),
+        ("error:'amount'", r#"error:"amount""#),
+        ("custom:`amount`", r#"custom:"amount""#),
+        ("input:“amount”", r#"input:"amount""#),
     ] {
-        let filter = parse(typed);
-        let warning = warnings(&filter).concat();
+        let filter = Filter::parse_unambiguous(typed, &clock()).expect(typed);
         assert_eq!(filter.text(), plain);
-        assert!(warning.starts_with(&format!("`{typed}`: ")), "{warning}");
-        assert!(
-            warning.contains(says) && warning.contains("0.3"),
-            "{warning}"
-        );
-        assert_eq!(warnings(&parse(plain)), [""; 0]);
     }
 }
 
@@ -268,6 +261,19 @@ fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
         ),
         ("-error:'a b','c'", "no alternatives", "repeat the term"),
         ("-version:1,2", "no alternatives", "repeat the term"),
+        (
+            "-tag:region=eu,us",
+            "`-tag:region=eu -tag:region=us`",
+            "double quotes",
+        ),
+        ("-id:a,b", "`-id:a -id:b`", "double quotes"),
+        (
+            "-last-error:502,503",
+            "`-last-error:502 -last-error:503`",
+            "double quotes",
+        ),
+        ("duration>5M", "5m for minutes, or 5months", "duration>10s"),
+        ("duration>'1 30s'", "write 130s", "duration>10s"),
         ("-version:1.*", "cannot end with *", "name:Order*"),
         ("-parent:order*", "cannot end with *", "name:Order*"),
         ("-tag:team*", "cannot end with *", "name:Order*"),
@@ -296,13 +302,13 @@ fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
 }
 
 #[test]
-fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
+fn ambiguous_spellings_get_a_warning_in_a_search_and_are_refused_in_a_job() {
     for (text, says) in [
         (
             "input:[1,2]",
             "`input:[1,2]`: ',' is read as part of the value",
         ),
-        ("-id:a,b", "repeat the term"),
+        ("-id:a;b", "repeat the term"),
         ("error:x,y", "',' is read as part of the value"),
         ("version:1,2", "',' is read as part of the value"),
         ("id:a*b", "'*' is read as part of the value"),
@@ -312,7 +318,6 @@ fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
         ("name:-A", "-name:Order"),
         ("name: status:failed", "every name"),
         ("name:\"\" a-1", "every name"),
-        ("duration>5M", "read as 5months"),
         ("duration>1h 30m", "duration>1h30m"),
         ("created>-1h 30m", "created>-1h30m"),
         ("-ended<-1d 12h", "created>-1h30m"),
@@ -331,6 +336,8 @@ fn spellings_that_scripts_may_rely_on_keep_their_meaning_with_a_warning() {
         let filter = parse(text);
         let warnings = warnings(&filter);
         assert!(warnings.concat().contains(says), "{text}: {warnings:?}");
+        let refusal = Filter::parse_unambiguous(text, &clock()).expect_err(text);
+        assert!(refusal.reason.contains(&warnings[0]), "{text}: {refusal:?}");
         let stored = Filter::parse_stored(text, &clock()).expect(text);
         assert_eq!(selection(&filter), selection(&stored), "{text}");
     }
@@ -366,6 +373,8 @@ fn the_filters_of_jobs_of_earlier_releases_select_what_they_did() {
     assert_eq!(stored("error:'a' error:b,c").errors, ["'a'", "b,c"]);
     assert_eq!(stored("name:A OR name:B").id_prefix, "OR");
     assert_eq!(stored("duration>5M"), stored("duration>5months"));
+    assert_eq!(stored(r#"duration>"1 30s""#), stored("duration>130s"));
+    assert_eq!(stored("-tag:a=b,c"), stored(r#"-tag:a="b,c""#));
     assert_eq!(
         stored(&"-input:a ".repeat(TERMS_MAX + 1)).conditions.len(),
         TERMS_MAX + 1

@@ -10,7 +10,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_http_types::{ErrorCode, JsonText, Time, encoded};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{
-    CreateInstanceRequest, InstanceBatch, PurgeInstancesRequest,
+    CreateInstanceRequest, InstanceBatch, OrchestrationIdReusePolicy, PurgeInstancesRequest,
     SkipGracefulOrchestrationTerminationsRequest, purge_instances_request,
 };
 use longhaul_types::InstanceId;
@@ -52,6 +52,8 @@ pub(super) async fn create(
         version: create.version,
         input: create.input,
         scheduled_start_timestamp: create.scheduled_start_timestamp.map(render::to_wire),
+        // An empty list replaces no instance.
+        orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy::default()),
         execution_id: create.execution_id,
         tags: create.tags,
         parent_trace_context: trace.0,
@@ -60,7 +62,13 @@ pub(super) async fn create(
     let started = dashboard
         .calls()
         .start_instance(to_hub(&hub.name, request)?)
-        .await?;
+        .await
+        .map_err(|status| {
+            Refusal::of_start(
+                status,
+                "choose another ID, or restart or purge the instance",
+            )
+        })?;
     let id = started.into_inner().instance_id;
     let location = [(header::LOCATION, format!("orchestrations/{}", encoded(&id)))];
     let body = Json(serde_json::json!({ "instanceId": id }));

@@ -1,19 +1,38 @@
-//! Batches that are lost or refused come back smaller, and only the operations at fault fail.
+//! Batches that are lost or refused come back smaller, and a signal that is at fault is held.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use longhaul_dispatch::{Capabilities, Claimed, StreamSpec, WorkKind, WorkerStream};
+use longhaul_dispatch::{Capabilities, Claimed, NextMismatch, StreamSpec, WorkKind, WorkerStream};
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::history::event::{self, INBOUND};
 use longhaul_engine::{Command, FeatureLevel};
 use longhaul_types::Timestamp;
+use tokio::time::timeout;
 
 use crate::testing::cluster::Cluster;
 use crate::testing::{HUB, key};
-use crate::{BatchLease, Config, Partition};
+use crate::{BatchLease, Config, Partition, ProposeError};
 
 const ENTITY: &str = "@chat@ann";
+
+fn signal(name: &str) -> Command {
+    let text = OperationText {
+        request_id: name,
+        operation: name,
+        scheduled: None,
+        input: None,
+        target: ENTITY,
+    };
+    Command::SignalEntity {
+        key: key(ENTITY),
+        request_id: name.into(),
+        event: entity_event::operation_signaled(INBOUND, Timestamp::EPOCH, text),
+        due: None,
+    }
+}
 
 /// One node, whose replica can crash.
 struct Stage(Cluster);
@@ -40,20 +59,7 @@ impl Stage {
 
     async fn signal(&self, names: &str) {
         for name in names.split(' ') {
-            let text = OperationText {
-                request_id: name,
-                operation: name,
-                scheduled: None,
-                input: None,
-                target: ENTITY,
-            };
-            let signal = Command::SignalEntity {
-                key: key(ENTITY),
-                request_id: name.into(),
-                event: entity_event::operation_signaled(INBOUND, Timestamp::EPOCH, text),
-                due: None,
-            };
-            self.propose(signal).await;
+            self.propose(signal(name)).await;
         }
     }
 
@@ -87,11 +93,11 @@ impl Stage {
             .expect("leased")
     }
 
-    /// Runs batches until no operation waits, and returns them. The outcome of a batch with `large` cannot be committed, and
+    /// Runs batches until no operation waits or one is held, and returns them. The outcome of a batch with `large` cannot be committed, and
     /// a batch with `poison` cannot be run.
     async fn work_off(&self) -> Vec<String> {
         let (partition, mut worker, mut batches) = (self.partition(), self.worker(), Vec::new());
-        while self.record().await.pending > 0 {
+        while self.record().await.pending > 0 && !self.is_held() {
             let (token, names) = Self::claim(&mut worker).await;
             let (batch, lease) = (names.join(" "), self.lease(&token));
             let failure = event::failure_details("Error", "no");
@@ -114,6 +120,18 @@ impl Stage {
             batches.push(batch);
         }
         batches
+    }
+
+    fn is_held(&self) -> bool {
+        let shared = &self.partition().shared;
+        shared.with_dispatcher(|it| it.holds_signal(&key(ENTITY))) == Some(true)
+    }
+
+    fn give_up(&self) {
+        let held = self
+            .partition()
+            .retry_held(&key(ENTITY), NextMismatch::Fails);
+        assert_eq!(held.expect("it leads"), 1);
     }
 
     async fn record(&self) -> crate::Recorded {
@@ -146,31 +164,58 @@ async fn an_inspection_lists_operations_until_they_are_committed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_operation_runs_once_and_is_counted_and_kept() {
+async fn a_refused_signal_is_dropped_and_counted_only_once_an_operator_gives_up() {
     let mut stage = Stage::with("large").await;
+    assert_eq!(stage.work_off().await, ["large"]);
+    stage.restart().await;
+    assert_eq!(stage.work_off().await, ["large"]);
+    assert_eq!(stage.record().await.failures.dropped, None);
+    stage.give_up();
     assert_eq!(stage.work_off().await, ["large"]);
     let stats = stage.partition().take_stats().expect("it leads");
     let counted = &stats.failing[&(HUB, WorkKind::Entity, "chat".into())];
     assert_eq!((counted.count, counted.dropped), (1, 1));
-    assert_eq!(counted.dropped_by, Some(key(ENTITY).id));
     stage.restart().await;
     assert_eq!(stage.dropped().await, (1, "large".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_batch_loses_only_the_operation_at_fault() {
+async fn a_held_signal_is_offered_again_when_the_payload_limit_changes() {
+    let stage = Stage::with("large").await;
+    let mut worker = stage.worker();
+    let (token, _) = Stage::claim(&mut worker).await;
+    let (partition, failure) = (stage.partition(), event::failure_details("Error", "no"));
+    let refused = partition.refuse_batch(stage.lease(&token), failure);
+    refused.await.expect("held");
+    let patience = Duration::from_secs(60);
+    assert!(timeout(patience, worker.next()).await.is_err());
+    stage.0.members[0].partitions.retry_held_entities(HUB);
+    let claimed = timeout(patience, Stage::claim(&mut worker)).await;
+    assert_eq!(claimed.expect("offered").1, ["large"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_batch_is_held_at_the_operation_at_fault_and_new_signals_are_rejected() {
     let stage = Stage::with("a large b").await;
-    assert_eq!(stage.work_off().await, ["a large b", "a", "large", "b"]);
+    assert_eq!(stage.work_off().await, ["a large b", "a", "large"]);
+    let new = stage.partition().propose(signal("new")).await;
+    assert!(matches!(new, Err(ProposeError::EntityHeld)), "{new:?}");
+    // The repetition of a signal that was accepted succeeds.
+    stage.signal("b").await;
+    stage.give_up();
+    assert_eq!(stage.work_off().await, ["large", "b"]);
     assert_eq!(stage.dropped().await, (1, "large".to_owned()));
     stage.signal("c d e").await;
     assert_eq!(stage.work_off().await, ["c d e"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_that_no_worker_can_run_loses_only_the_operation_at_fault() {
+async fn a_batch_that_no_worker_can_run_is_held_at_the_operation_at_fault() {
     let stage = Stage::with("a poison b").await;
-    let expected = ["a poison b", "a", "poison b", "poison", "poison", "b"];
+    let expected = ["a poison b", "a", "poison b", "poison", "poison"];
     assert_eq!(stage.work_off().await, expected);
+    stage.give_up();
+    assert_eq!(stage.work_off().await, ["poison", "b"]);
     assert_eq!(stage.dropped().await, (1, "poison".to_owned()));
 }
 

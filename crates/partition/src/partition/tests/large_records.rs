@@ -201,7 +201,7 @@ async fn one_command_deletes_only_a_few_of_them_if_it_reads_their_payloads() {
             true => partition.remove_hub(HUB).await.expect("removed"),
             false => drop(
                 partition
-                    .purge_ended(&ended, || true)
+                    .purge_ended(&ended, &crate::retention::NeedsNothing, &|_| true)
                     .await
                     .expect("purged"),
             ),

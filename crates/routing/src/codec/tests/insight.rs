@@ -294,6 +294,7 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
                 late_calls: late.0.iter().map(|it| it.to_string().into()).collect(),
                 running_activities: late.0.iter().map(|it| it / 2).collect(),
                 never_ran: late.0.len() == 1,
+                event_names: late.0.iter().map(|it| (it.to_string(), 2)).collect(),
                 late_activities: late.0,
             },
             late_events: longhaul_engine::LateEvents {

@@ -67,7 +67,7 @@ fn a_mistyped_command_gets_a_tip_but_never_its_opposite() {
 }
 
 #[test]
-fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
+fn ambiguous_and_long_flags_get_a_short_refusal() {
     let dir = tempfile::tempdir().expect("a directory");
     let (bucket, long) = (
         format!("file://{}", path_text(dir.path())),
@@ -84,7 +84,7 @@ fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
     ];
     let verify = ["backup", "verify", &bucket, "--at"];
     for (command, value, code, says) in [
-        (&key[..], "6M", 0, "warning: \"6M\" is read as 6months"),
+        (&key[..], "6M", 2, "write 6m for minutes, or 6months"),
         (&key, &long, 2, "such as 30s"),
         (&key[..4], &long, 2, "is not a role"),
         (
@@ -96,8 +96,8 @@ fn ambiguous_flags_of_a_script_get_a_warning_and_long_ones_a_short_refusal() {
         (
             &verify,
             "2026-12-25 09:14",
-            1,
-            "04:14:00.000-05:00 in your time zone",
+            2,
+            "'2026-12-25 09:14:00.000-05:00' for your local time",
         ),
     ] {
         let mut command = longhaul(&[command, &[value]].concat());

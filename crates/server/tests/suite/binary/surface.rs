@@ -3,6 +3,7 @@
 //! `tests/releases/<version>/surface.txt` lists it, one entry per line: commands, exit codes, configuration, HTTP API,
 //! gRPC, metrics, the chart's values and the crates `longhaul` and `longhaul-client`. [`Build::surface`] makes such a list from a binary and its sources.
 //! Each entry of a released version must also be in the list of this build; new entries are allowed.
+//! `tests/releases/breaks.txt` lists the intended exceptions.
 
 mod commands;
 mod crates;
@@ -106,10 +107,10 @@ const ORCHESTRATIONS: u32 = 3;
 fn everything_of_released_versions_still_exists() {
     let build = Build::of_this_checkout();
     let today = build.surface();
-    let releases = fs::read_dir(build.sources.join("tests/releases")).expect("readable");
+    let releases = build.sources.join("tests/releases");
     let mut differences = Vec::new();
     let mut compared = 0;
-    for release in releases {
+    for release in fs::read_dir(&releases).expect("readable") {
         let release = release.expect("readable").path();
         let Ok(list) = fs::read_to_string(release.join("surface.txt")) else {
             continue;
@@ -118,10 +119,12 @@ fn everything_of_released_versions_still_exists() {
         let version = release.file_name().expect("a version").to_string_lossy();
         let released: Surface = list.lines().map(str::to_owned).collect();
         let found = regressions(&released, &today).into_iter();
-        differences.extend(found.map(|difference| format!("{version} {difference}")));
+        differences.extend(found.map(|entry| (version.to_string(), entry)));
     }
     assert!(compared > 0, "no release has a list");
-    assert!(differences.is_empty(), "\n{}\n", differences.join("\n"));
+    let breaks = fs::read_to_string(releases.join("breaks.txt")).expect("readable");
+    let problems = problems(&differences, &breaks);
+    assert!(problems.is_empty(), "\n{}\n", problems.join("\n"));
 }
 
 #[test]
@@ -137,12 +140,21 @@ fn removed_changed_and_newly_required_entries_are_named() {
     assert!(allowed.is_empty(), "{allowed:?}");
 
     let less = surface(&["a", "a requires --new", "T.x: integer"]);
-    let expected = [
-        "had `T.x: string`, which is missing or has changed",
-        "had `a --old VALUE`, which is missing or has changed",
-        "did not demand what this build does: `a requires --new`",
-    ];
+    let expected = ["T.x: string", "a --old VALUE", "a requires --new"];
     assert_eq!(regressions(&released, &less), expected);
+}
+
+#[test]
+fn only_listed_breaks_are_allowed_and_each_must_exist() {
+    let entries = ["a --old VALUE", "a --older", "a requires --new", "b --old"];
+    let differences = entries.map(|entry| ("0.1.0".to_owned(), entry.to_owned()));
+    let expected = [
+        "0.1.0 did not demand what this build does: `a requires --new`",
+        "0.1.0 had `b --old`, which is missing or has changed",
+        "breaks.txt lists `--old`, but no entry that begins with it has changed",
+    ];
+    let breaks = "# A reason.\na --old\n\n# Another.\n--old\n";
+    assert_eq!(problems(&differences, breaks), expected);
 }
 
 /// Writes the list of a build into the folder of its version. `LONGHAUL_BIN` names the binary and `LONGHAUL_SOURCES`
@@ -165,21 +177,36 @@ fn write_the_surface() {
     fs::write(folder.join("surface.txt"), entries.join("\n") + "\n").expect("written");
 }
 
-/// Returns a sentence for each difference that can break a program written for the released version.
+/// Returns the entries that can break a program written for the released version: missing ones, and new requirements.
 fn regressions(released: &Surface, today: &Surface) -> Vec<String> {
     let missing = released
         .difference(today)
-        .filter(|entry| !entry.contains(REQUIRES))
-        .map(|entry| format!("had `{entry}`, which is missing or has changed"));
+        .filter(|entry| !entry.contains(REQUIRES));
     let is_demanded = |entry: &&String| {
         let subject = entry.split_once(REQUIRES).map(|(subject, _)| subject);
         subject.is_some_and(|subject| released.contains(subject))
     };
-    let demanded = today
-        .difference(released)
-        .filter(is_demanded)
-        .map(|entry| format!("did not demand what this build does: `{entry}`"));
-    missing.chain(demanded).collect()
+    let demanded = today.difference(released).filter(is_demanded);
+    missing.chain(demanded).cloned().collect()
+}
+
+/// Returns a sentence for each regression, given as a version and an entry, that `breaks` does not list, and for each line of
+/// `breaks` that matches none.
+fn problems(regressions: &[(String, String)], breaks: &str) -> Vec<String> {
+    let is_prefix = |line: &&str| !line.trim().is_empty() && !line.starts_with('#');
+    let prefixes: Vec<&str> = breaks.lines().filter(is_prefix).collect();
+    let unintended = regressions
+        .iter()
+        .filter(|(_, entry)| !prefixes.iter().any(|it| entry.starts_with(*it)))
+        .map(|(version, entry)| match entry.contains(REQUIRES) {
+            true => format!("{version} did not demand what this build does: `{entry}`"),
+            false => format!("{version} had `{entry}`, which is missing or has changed"),
+        });
+    let unused = prefixes
+        .iter()
+        .filter(|it| !regressions.iter().any(|(_, entry)| entry.starts_with(**it)))
+        .map(|it| format!("breaks.txt lists `{it}`, but no entry that begins with it has changed"));
+    unintended.chain(unused).collect()
 }
 
 /// A binary, and the checkout that it was built from.

@@ -4,8 +4,11 @@ mod batches;
 mod caller_traces;
 mod compensations;
 mod counts;
+mod numbers;
 mod problems;
+mod retention;
 mod schedules;
+mod starts;
 
 use std::num::NonZeroU32;
 use std::process::ExitCode;
@@ -40,6 +43,16 @@ async fn send(
     headers: Headers<'_>,
     body: Option<Value>,
 ) -> http::Response<Incoming> {
+    send_text(port, method, path, headers, body.map(|it| it.to_string())).await
+}
+
+async fn send_text(
+    port: u16,
+    method: Method,
+    path: &str,
+    headers: Headers<'_>,
+    body: Option<String>,
+) -> http::Response<Incoming> {
     let stream = TcpStream::connect(("127.0.0.1", port)).await;
     let io = TokioIo::new(stream.expect("listening"));
     let (mut requests, connection) = http1::handshake(io).await.expect("HTTP/1");
@@ -55,7 +68,7 @@ async fn send(
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let body = body.map(|body| Bytes::from(body.to_string()));
+    let body = body.map(Bytes::from);
     let request = request.body(Full::new(body.unwrap_or_default()));
     let sent = requests.send_request(request.expect("valid"));
     sent.await.expect("an answer")

@@ -184,7 +184,12 @@ async fn a_cluster_restored_from_a_backup_under_load_continues() {
 
     let new = new_dir();
     let data = format!("--data={}", text(&new.path().join("data")));
-    let restored = vec!["restore".into(), text(&copy), data.clone()];
+    let restored = vec![
+        "restore".into(),
+        text(&copy),
+        data.clone(),
+        "--resume".into(),
+    ];
     assert_eq!(typed(restored.clone()).await, 0);
     assert_eq!(
         typed(restored).await,

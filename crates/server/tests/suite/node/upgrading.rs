@@ -46,17 +46,17 @@ async fn compresses_log(node: &Server, dir: &TempDir) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_compressed_once_the_directory_has_format_5() {
+async fn the_log_is_compressed_from_directory_format_5_on() {
     let dir = new_dir();
     let node = start_as(&dir, Release::V0_4, 4).await;
     assert!(!compresses_log(&node, &dir).await);
     node.stop().await;
 
-    let node = start_as(&dir, Release::Current, 5).await;
+    let node = start_as(&dir, Release::Current, 6).await;
     until(async || compresses_log(&node, &dir).await.then_some(())).await;
     node.stop().await;
 
-    let node = start_as(&dir, Release::Current, 5).await;
+    let node = start_as(&dir, Release::Current, 6).await;
     assert!(compresses_log(&node, &dir).await);
     node.stop().await;
 }

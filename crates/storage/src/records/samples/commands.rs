@@ -204,6 +204,7 @@ pub(crate) fn management_commands() -> Vec<(&'static str, Command)> {
                         drop_events: true,
                     }),
                     reopen: true,
+                    drop_kept_events: false,
                     if_execution: Some(execution(2)),
                 }),
             },
@@ -385,6 +386,10 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
                     reason: None,
                 }),
             },
+        ),
+        (
+            "command-advance-horizon",
+            Command::AdvanceHorizon { era: 2, to: at(9) },
         ),
         ("command-force-turn", Command::ForceTurn { key: key() }),
         (

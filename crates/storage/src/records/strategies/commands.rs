@@ -195,11 +195,16 @@ fn any_rewind_options() -> impl Strategy<Value = RewindOptions> {
             call: std::num::NonZeroU32::new(call),
             drop_events,
         });
-    let parts = (option::of(from), any::<bool>(), option::of(any_execution()));
-    parts.prop_map(|(from, reopen, if_execution)| RewindOptions {
+    let parts = (
+        option::of(from),
+        any::<(bool, bool)>(),
+        option::of(any_execution()),
+    );
+    parts.prop_map(|(from, (reopen, drops), if_execution)| RewindOptions {
         from,
         reopen,
         if_execution,
+        drop_kept_events: drops,
     })
 }
 
@@ -347,6 +352,8 @@ fn any_lifecycle_command() -> impl Strategy<Value = Command> {
         ),
         any_instance_key().prop_map(|key| Command::ForceTurn { key }),
         super::any_map().prop_map(Command::Route),
+        (any::<u32>(), super::any_timestamp())
+            .prop_map(|(era, to)| Command::AdvanceHorizon { era, to }),
         super::any_seal().prop_map(Command::Seal),
         super::any_upload_mark().prop_map(|mark| Command::NoteUpload(Box::new(mark))),
         (

@@ -1,9 +1,8 @@
 //! Tests of the rules for each problem of a schedule.
 
+use longhaul_engine::InstanceKey;
 use longhaul_engine::history::event::failure_details;
 use longhaul_engine::query::EntityView;
-use longhaul_engine::{InstanceKey, Status};
-use longhaul_http_types::Time;
 use longhaul_types::{ExecutionId, HubId};
 use serde_json::{Value, json};
 
@@ -73,6 +72,7 @@ fn run(status: Status, created: i64) -> InstanceView {
         custom_status: None,
         tags: None,
         parent: None,
+        ties: None,
     }
 }
 
@@ -93,13 +93,17 @@ fn found(
 ) -> Vec<String> {
     let check = check(schedule);
     let mailbox = mailbox.filter(|_| check.needs_mailbox());
-    let run = check.needed_run().and(run);
-    let problems = check.problems(mailbox, run.as_ref());
+    let needed = check.needed_runs();
+    let runs = Runs {
+        blocker: needed.blocker.and(run.clone()),
+        sample: needed.sample.and(run),
+    };
+    let problems = check.problems(mailbox, &runs);
     problems.into_iter().map(|it| it.what).collect()
 }
 
 #[test]
-fn healthy_paused_and_ended_schedules_need_no_other_facts() {
+fn healthy_paused_and_ended_schedules_need_only_a_sample_run() {
     for schedule in [
         interval("a", -10, Some(90), |_| {}),
         interval("a", -160, Some(-60), |_| {}),
@@ -110,10 +114,13 @@ fn healthy_paused_and_ended_schedules_need_no_other_facts() {
     ] {
         let check = check(&schedule);
         assert!(
-            !check.needs_mailbox() && check.needed_run().is_none(),
+            !check.needs_mailbox() && check.needed_runs().blocker.is_none(),
             "{schedule:?}"
         );
-        assert_eq!(check.problems(None, None), []);
+        assert_eq!(
+            found(&schedule, None, Some(run(Status::Running, -100))),
+            [""; 0]
+        );
     }
 }
 
@@ -283,6 +290,75 @@ fn missed_runs_are_reported_for_an_hour_and_a_pause_misses_none() {
         ["schedule a missed 2 runs during an outage"]
     );
     assert_eq!(noticed(3_600), [""; 0]);
+}
+
+fn settings(overlap: Overlap) -> longhaul_cron::Settings {
+    longhaul_cron::Settings {
+        cron: "* * * * * *".to_owned(),
+        overlap,
+        ..longhaul_cron::Settings::default()
+    }
+}
+
+#[test]
+fn a_run_that_is_old_enough_shows_whether_runs_begin() {
+    let id = |seconds: i64| longhaul_cron::run_id("a", longhaul_cron::Second(NOW + seconds));
+    let every_second = Vec::from_iter((0..10).map(|it| NOW - it));
+    for (schedule, sample) in [
+        (interval("a", -70, Some(30), |_| {}), id(-70)),
+        (interval("a", -10, Some(90), |_| {}), id(-110)),
+        (cron(&json!({ "openRuns": [id(-100)] })), id(-100)),
+        (
+            cron(&json!({ "settings": settings(Overlap::Allow) })),
+            id(-100),
+        ),
+        (
+            cron(&json!({ "settings": settings(Overlap::Allow), "runs": every_second })),
+            id(-60),
+        ),
+    ] {
+        let needed = check(&schedule).needed_runs().sample.expect("a run");
+        assert!(
+            needed.as_str().starts_with(sample.trim_end_matches('Z')),
+            "{needed} {sample}"
+        );
+        let with = |status, created| found(&schedule, None, Some(run(status, created)));
+        assert_eq!(
+            with(Status::Pending, -70),
+            ["the runs of schedule a do not begin: sync has waited 70 s for a worker to run Sync"]
+        );
+        assert_eq!(with(Status::Pending, -50), [""; 0]);
+        assert_eq!(with(Status::Running, -70), [""; 0]);
+    }
+}
+
+#[test]
+fn a_queue_reports_late_runs_and_for_a_day_dropped_ones() {
+    let queue = |first: i64| {
+        let queue = json!({ "late": [NOW + first, NOW], "requested": [], "backfills": 0 });
+        found(
+            &cron(&json!({ "settings": settings(Overlap::Queue), "queue": queue })),
+            None,
+            None,
+        )
+    };
+    assert_eq!(queue(-60), [""; 0]);
+    assert_eq!(
+        queue(-90),
+        ["schedule a is 90 s behind, with 2 runs queued"]
+    );
+
+    let gaps = json!([{ "from": 0, "to": 60, "count": 2, "reason": "queueFull" }]);
+    let dropped = |ago: i64| {
+        let fields =
+            json!({ "settings": settings(Overlap::Queue), "gaps": gaps, "missedAt": NOW - ago });
+        found(&cron(&fields), None, None)
+    };
+    assert_eq!(
+        dropped(86_399),
+        ["schedule a missed 2 runs because its queue was full"]
+    );
+    assert_eq!(dropped(86_400), [""; 0]);
 }
 
 #[test]

@@ -115,6 +115,18 @@ fn a_parent_shows_what_it_has_made_of_its_child() {
         ),
         (
             Status::Failed,
+            "| childfailed:1 run:2 | done:2 other:3 | failed:3 end:4",
+            State::Recovered,
+            true,
+        ),
+        (
+            Status::Failed,
+            "| childfailed:1 run:2 | failed:2 other:3 | done:3 end:4",
+            State::Recovered,
+            true,
+        ),
+        (
+            Status::Failed,
             "| childfailed:1 end:2",
             State::Unhandled,
             true,

@@ -130,3 +130,47 @@ fn a_step_that_the_history_lacks_is_refused() {
         assert_eq!(removed(history, Status::Failed, from), Err(obstacle));
     }
 }
+
+#[test]
+fn the_steps_after_the_end_are_removed_with_the_termination() {
+    let reopen = RewindOptions {
+        reopen: true,
+        ..RewindOptions::default()
+    };
+    let (terminated, failed) = (
+        (Status::Terminated, &reopen),
+        (Status::Failed, &RewindOptions::default()),
+    );
+    for (last_turn, (status, options), expected) in [
+        (
+            "terminated done:1 signal:3 run:4 end:2",
+            terminated,
+            "terminated signal:3 run:4",
+        ),
+        ("done:1 terminated run:2 end:3", terminated, "terminated"),
+        // The Durable Task Framework records its decisions in the order of their ids.
+        (
+            "raised terminated done:1 timer:2 end:3 run:4",
+            terminated,
+            "terminated run:4",
+        ),
+        // The server has ended the instance.
+        ("done:1 run:2 terminated end", terminated, "terminated"),
+        (
+            "done:1 terminated signal:2 timer:4 end:3",
+            failed,
+            "terminated timer:4",
+        ),
+    ] {
+        let words = format!("| start run:1 | {last_turn}");
+        let scope = (options, Undo::UnhandledFailures);
+        let cut = Cut::of(&history(&words), status, scope, FeatureLevel::CURRENT);
+        let words = Vec::from_iter(words.split_whitespace());
+        let removed = cut
+            .expect("possible")
+            .places
+            .into_iter()
+            .map(|it| words[it]);
+        assert_eq!(Vec::from_iter(removed).join(" "), expected);
+    }
+}

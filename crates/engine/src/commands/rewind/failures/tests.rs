@@ -35,6 +35,7 @@ pub(in crate::commands::rewind) fn event(word: &str) -> Bytes {
         "delay" => event::timer_created(id, NOW, NOW + std::time::Duration::from_secs(1)),
         "fired" => event::timer_fired(NOW, id, NOW),
         "raised" => event::event_raised(NOW, "Go", None),
+        "terminated" => event::execution_terminated(NOW, None, false),
         "rewound" => event::execution_rewound(NOW, None),
         "call" | "signal" => {
             let request = id.to_string();

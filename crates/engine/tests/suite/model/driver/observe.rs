@@ -1,6 +1,7 @@
 //! Decodes what the engine returns to workers and clients, into the types of `values.rs`.
 
 use bytes::Bytes;
+use longhaul_engine::EventObstacle;
 use longhaul_engine::history::Frames;
 use longhaul_engine::query::EntityView as EngineEntityView;
 use longhaul_engine::rewind::Obstacle;
@@ -44,6 +45,8 @@ pub(super) fn reply(reply: &EngineReply) -> Reply {
         EngineReply::NotRewound(Obstacle::NeedsStep) => Reply::NeedsStep,
         EngineReply::NotRewound(Obstacle::NeverRan) => Reply::NeverRan,
         EngineReply::NotRewound(other) => panic!("the model does not describe {other:?}"),
+        EngineReply::NotRaised(EventObstacle::Ended(it)) => Reply::Ended(status(it)),
+        EngineReply::NotRaised(other) => panic!("the model does not describe {other:?}"),
         EngineReply::Refused => Reply::Refused,
         EngineReply::Purged { count, live } => Reply::Purged { count, live },
         EngineReply::Moved | EngineReply::Received { .. } => panic!("not a reply for clients"),

@@ -12,6 +12,19 @@ pub(super) struct ParentLink {
     pub(super) parent: Parent,
     /// The parent's number for this child. Every start of a child gets a new one.
     pub(super) number: u64,
+    /// The parent's first execution.
+    pub(super) origin: Id,
+}
+
+impl ParentLink {
+    /// Returns the parent, its execution and the child's number.
+    pub(super) fn as_child(&self) -> (Id, Id, u64) {
+        (
+            self.parent.instance.clone(),
+            self.parent.execution.clone(),
+            self.number,
+        )
+    }
 }
 
 /// A child that the parent waits for.
@@ -45,12 +58,10 @@ impl Instance {
     }
 
     /// Returns whether it is the child that was started under this number.
-    pub(super) fn is_child_of(&self, (instance, execution, number): &(Id, Id, u64)) -> bool {
-        self.parent.as_ref().is_some_and(|link| {
-            link.number == *number
-                && link.parent.instance == *instance
-                && link.parent.execution == *execution
-        })
+    pub(super) fn is_child_of(&self, child: &(Id, Id, u64)) -> bool {
+        self.parent
+            .as_ref()
+            .is_some_and(|link| link.as_child() == *child)
     }
 }
 
@@ -84,7 +95,7 @@ impl Model {
         });
         if started_before {
             if self.keeps_children() {
-                self.instance(id).parent = Some(link);
+                self.relink(id, link);
             }
             return;
         }
@@ -106,9 +117,11 @@ impl Model {
 
     /// Delivers the result of a child to the execution that started it, once.
     pub(super) fn child_ended(&mut self, parent: &str, execution: &Id, number: u64, end: ChildEnd) {
-        let Some(instance) = self.instances.get_mut(parent) else {
+        if !self.instances.contains_key(parent) {
             return;
-        };
+        }
+        self.close_child(parent, number, false);
+        let instance = self.instance(parent);
         if instance.execution != *execution {
             return;
         }

@@ -68,6 +68,14 @@ pub(super) fn undone(history: &[Event], is_upgraded: bool) -> Undone {
     undone
 }
 
+/// Returns the places of the decisions that the last turn has made after it had decided to end.
+pub(super) fn after_the_end(history: &[Event]) -> Vec<usize> {
+    let end = history.len() - 1;
+    let last_turn = decisions(history, turn_of(history, end));
+    let is_later = |place: &usize| (0..history[*place].id).contains(&history[end].id);
+    last_turn.filter(is_later).collect()
+}
+
 impl Undone {
     /// Returns the id that an action has after the rewind.
     pub(super) fn new_id(&self, id: i32) -> i32 {

@@ -7,7 +7,7 @@ use super::slip::Slip;
 use crate::model::values::{Event, Id, Reply, Status, Text, What};
 
 impl Instance {
-    fn is_terminating(&self) -> bool {
+    pub(super) fn is_terminating(&self) -> bool {
         let mut inbox = self.inbox.iter();
         inbox.any(|it| matches!(it.event.what, What::ExecutionTerminated { .. }))
     }
@@ -49,11 +49,37 @@ impl Model {
     /// One that has begun gets an event, upon which its orchestrator ends it. After the upgrade, a second termination has no
     /// effect, and children need not wait for their parent's turn.
     pub(super) fn terminate_now_or_later(&mut self, id: &str, output: Text, recurse: bool) {
-        match self.instances.get(id).map(|it| it.status) {
-            None => {}
-            Some(Status::Pending) => self.end_by_force(id, output, recurse),
-            Some(_) if self.is_upgraded() && self.instances[id].is_terminating() => {}
-            Some(_) => {
+        let Some(instance) = self.instances.get(id) else {
+            return;
+        };
+        let (status, origin) = (instance.status, instance.origin.clone());
+        if recurse {
+            self.terminate_detached(id, &origin, &output);
+        }
+        let mut inbox = self.instances[id].inbox.iter();
+        let waits_alone = inbox.find_map(|it| match &it.event.what {
+            What::ExecutionTerminated {
+                input,
+                recurse: false,
+            } => Some(input.clone()),
+            _ => None,
+        });
+        if let (Some(input), true) = (waits_alone, recurse && self.tracks_descendants()) {
+            let what = What::ExecutionTerminated {
+                input: input.clone(),
+                recurse,
+            };
+            self.terminate_children(id, &[Event::inbound(what)]);
+            return self.end_by_force(id, input, false);
+        }
+        match status {
+            _ if status.is_terminal() && self.tracks_descendants() => {
+                self.instance(id).tasks.clear();
+                self.report_if_ended(id);
+            }
+            Status::Pending => self.end_by_force(id, output, recurse),
+            _ if self.is_upgraded() && self.instances[id].is_terminating() => {}
+            _ => {
                 let input = output;
                 let what = What::ExecutionTerminated { input, recurse };
                 self.tell(id, None, Event::inbound(what));
@@ -118,7 +144,7 @@ impl Model {
         }
         let parent = self.instance(id);
         let execution = parent.execution.clone();
-        for (number, child) in std::mem::take(&mut parent.children) {
+        for (number, child) in parent.children.clone() {
             let says = Says::TerminateChild {
                 parent: (id.to_owned(), execution.clone(), number),
                 output: output.clone(),
@@ -126,22 +152,7 @@ impl Model {
             };
             self.send(id, &child.instance, says);
         }
-    }
-
-    pub(super) fn terminate_child(
-        &mut self,
-        id: &str,
-        parent: &(Id, Id, u64),
-        output: Text,
-        recurse: bool,
-    ) {
-        if self
-            .instances
-            .get(id)
-            .is_some_and(|it| it.is_child_of(parent))
-        {
-            self.terminate_now_or_later(id, output, recurse);
-        }
+        self.detach_children(id);
     }
 
     /// SkipGracefulOrchestrationTerminations: the server itself ends a live instance, unless it has entered a critical
@@ -202,7 +213,9 @@ impl Model {
             Some(false) => (1, 0),
         };
         if count == 1 {
+            self.leave_family(id);
             self.instances.remove(id);
+            self.settle();
         }
         Reply::Purged { count, live }
     }
@@ -225,6 +238,7 @@ impl Model {
             parent: None,
         };
         self.replace(id, beginning);
+        self.settle();
         Reply::Done
     }
 }

@@ -8,6 +8,7 @@
 //! orchestrations.rs   instances: how they begin, their inbox, and when a turn is due
 //! turns.rs            hands out turns and commits answers: actions, the end, the next generation
 //! children.rs         sub-orchestrations and their results
+//! descendants.rs      children that are no longer waited for
 //! time.rs             timers, and operations that are not due
 //! entities.rs         operations, batches, signals
 //! locks.rs            critical sections
@@ -22,6 +23,7 @@
 //! for one id.
 
 mod children;
+mod descendants;
 mod entities;
 mod failures;
 mod locks;

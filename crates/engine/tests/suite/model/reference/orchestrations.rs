@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use longhaul_engine::FeatureLevel;
 use longhaul_types::Timestamp;
 
 use super::Model;
@@ -21,6 +22,9 @@ pub(super) struct Instance {
     pub(super) name: String,
     pub(super) version: Text,
     pub(super) execution: Id,
+    /// The first execution.
+    pub(super) origin: Id,
+    pub(super) family: super::descendants::Family,
     /// Status after the last committed turn.
     pub(super) status: Status,
     pub(super) created: Timestamp,
@@ -218,12 +222,16 @@ impl Model {
             if self.slips(Slip::ParentsOfTheReplacedWait) {
                 self.instance(id).parent = None;
             }
+            self.report_before_result(id);
             self.end_by_force(id, None, false);
         }
+        let (family, execution) = (self.family_for_successor(id), self.made_up());
         let mut instance = Instance {
             name: beginning.name,
             version: beginning.version,
-            execution: self.made_up(),
+            origin: execution.clone(),
+            family,
+            execution,
             status: Status::Pending,
             created: self.now,
             updated: self.now,
@@ -257,10 +265,14 @@ impl Model {
         self.instances.insert(id.to_owned(), instance);
     }
 
-    /// RaiseEvent: adds an event to the inbox of a live or failed instance. Other instances ignore it.
+    /// RaiseEvent: adds an event to the inbox of a live or failed instance. Other instances reject it, or ignore it before release 0.6.
     pub(crate) fn raise(&mut self, id: &str, name: &str, input: Text) -> Reply {
-        if !self.instances.contains_key(id) {
+        let Some(instance) = self.instances.get(id) else {
             return Reply::NotFound;
+        };
+        let rejects = self.level >= FeatureLevel::V0_6 && !self.slips(Slip::EventsAreNeverRejected);
+        if rejects && !instance.is_live() && instance.status != Status::Failed {
+            return Reply::Ended(instance.status);
         }
         let name = name.to_owned();
         let event = Event::inbound(What::EventRaised { name, input });
@@ -271,16 +283,17 @@ impl Model {
         Reply::Done
     }
 
-    /// Delivers an external event to the current generation. A failed instance keeps it for a rewind. It is dropped if the
-    /// instance has ended in another way, or does not exist.
+    /// Delivers an external event to the current generation. An instance that has ended keeps it for a rewind. It is dropped
+    /// if the instance does not exist.
     pub(super) fn event_arrives(&mut self, id: &str, event: Event, sent: Timestamp) {
-        let (now, keeps_events) = (self.now, self.keeps_events());
+        let status = self.instances.get(id).map(|it| it.status);
+        let (now, keeps_events) = (self.now, status.is_some_and(|it| self.keeps_events(it)));
         let Some(instance) = self.instances.get_mut(id) else {
             return;
         };
         if instance.is_live() {
             instance.updated = now;
-        } else if instance.status != Status::Failed || !keeps_events {
+        } else if !keeps_events {
             return;
         }
         instance.inbox.push_back(Pending {
@@ -341,6 +354,7 @@ impl Model {
     }
 
     pub(super) fn tell_parent(&mut self, id: &str) {
+        self.report_before_result(id);
         let instance = &self.instances[id];
         let Some(link) = instance.parent.clone() else {
             return;

@@ -45,6 +45,8 @@ pub(super) enum Says {
         output: Text,
         recurse: bool,
     },
+    /// A child is open or closed.
+    Report(super::descendants::Report),
     /// A child ended.
     ChildEnded {
         execution: Id,
@@ -137,6 +139,7 @@ impl Model {
                 number,
                 end,
             } => self.child_ended(&to, &execution, number, end),
+            Says::Report(report) => self.report_arrives(&to, report),
             Says::Rewind(child) => self.rewind_child(&to, child),
             Says::Operation(operation) => self.operation_arrives(&to, operation),
             Says::Answer { execution, event } => {

@@ -12,7 +12,7 @@ use longhaul_engine::FeatureLevel;
 
 use super::Model;
 use super::children::{ChildEnd, ParentLink, Waiting, may_be_an_instance};
-use super::failures::{Undone, every_failure, undone};
+use super::failures::{Undone, after_the_end, every_failure, undone};
 use super::orchestrations::{Beginning, Instance, Pending};
 use super::post::Says;
 use super::slip::Slip;
@@ -49,6 +49,7 @@ impl Model {
             Status::Terminated => {}
             _ => return Reply::NeedsStep,
         }
+        self.report(id, true);
         self.go_back(id, reason, reopen);
         self.settle();
         Reply::Done
@@ -112,7 +113,7 @@ impl Model {
         }
     }
 
-    /// Merges the events that a failed instance has kept with the timers that have just fired. The events stay in order, and each
+    /// Merges the events that an instance has kept with the timers that have just fired. The events stay in order, and each
     /// timer comes before the first event that was sent after it was due.
     fn deliver_late_events(&mut self, id: &str, events: VecDeque<Pending>) {
         let inbox = &mut self.instance(id).inbox;
@@ -129,9 +130,15 @@ impl Model {
         inbox.extend(events);
     }
 
-    /// Returns whether a failed instance keeps external events, as it does since release 0.5.
-    pub(super) fn keeps_events(&self) -> bool {
-        self.level >= FeatureLevel::V0_5 && !self.slips(Slip::LateEventsAreForgotten)
+    /// Returns whether an instance that has ended with this status keeps external events. Failed ones do since release 0.5, and all
+    /// others since release 0.6.
+    pub(super) fn keeps_events(&self, status: Status) -> bool {
+        match status {
+            Status::Failed => {
+                self.level >= FeatureLevel::V0_5 && !self.slips(Slip::LateEventsAreForgotten)
+            }
+            _ => self.level >= FeatureLevel::V0_6 && !self.slips(Slip::OnlyFailuresKeepEvents),
+        }
     }
 
     /// Returns whether the rules of release 0.4 for the children of a rewound parent hold.
@@ -167,6 +174,9 @@ impl Model {
         }
         if self.slips(Slip::RewindLeavesGapsInIds) {
             undone.timers.clear();
+        }
+        if self.level > FeatureLevel::V0_5 {
+            undone.places.extend(after_the_end(history));
         }
         undone
     }
@@ -210,6 +220,7 @@ impl Model {
         parent.children.insert(number, waiting);
         let link = ParentLink {
             parent: parent.as_parent(id, task),
+            origin: parent.origin.clone(),
             number,
         };
         let beginning = Beginning {
@@ -263,9 +274,11 @@ impl Model {
             || is_revived
             || keeps_children && status == Status::Completed;
         if is_ours && is_revived && record.turns == 1 {
+            let events = std::mem::take(&mut record.inbox);
             self.replace(id, child.beginning);
+            self.instance(id).inbox.extend(events);
         } else if is_ours && is_known {
-            record.parent = Some(child.link);
+            self.relink(id, child.link);
             match status {
                 _ if is_revived || status == Status::Failed => {
                     self.go_back(id, child.reason, child.reopen);

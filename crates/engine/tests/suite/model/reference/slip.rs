@@ -25,6 +25,8 @@ pub(crate) enum Slip {
     SuspensionHoldsNothing,
     /// Children of a terminated instance continue, even if they should be terminated, too.
     TerminationSparesChildren,
+    /// An instance forgets the children that it no longer waits for.
+    DetachedChildrenAreForgotten,
     /// Activities of a terminated instance are still handed out.
     ActivitiesOutliveTermination,
     /// The parent of an instance that is replaced is not told.
@@ -43,6 +45,10 @@ pub(crate) enum Slip {
     ReopeningKeepsTerminations,
     /// A failed instance drops external events.
     LateEventsAreForgotten,
+    /// Completed and terminated instances drop the events that they have not processed.
+    OnlyFailuresKeepEvents,
+    /// A client's event for a completed or terminated instance is acknowledged.
+    EventsAreNeverRejected,
     /// A child does not inherit tags.
     ChildrenForgetTags,
     /// Operations without a result in the worker's answer are lost.
@@ -52,7 +58,7 @@ pub(crate) enum Slip {
 }
 
 impl Slip {
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 26] = [
         Self::RepeatedSignalsCount,
         Self::EventsArriveTwice,
         Self::LocksOutliveTheirOwner,
@@ -64,6 +70,7 @@ impl Slip {
         Self::OldResultsArrive,
         Self::SuspensionHoldsNothing,
         Self::TerminationSparesChildren,
+        Self::DetachedChildrenAreForgotten,
         Self::ActivitiesOutliveTermination,
         Self::ParentsOfTheReplacedWait,
         Self::LockRequestsAreOvertaken,
@@ -73,6 +80,8 @@ impl Slip {
         Self::RewindLeavesGapsInIds,
         Self::ReopeningKeepsTerminations,
         Self::LateEventsAreForgotten,
+        Self::OnlyFailuresKeepEvents,
+        Self::EventsAreNeverRejected,
         Self::ChildrenForgetTags,
         Self::PartialBatchesLoseTheRest,
         Self::CustomStatusEndsWithItsGeneration,

@@ -3,8 +3,6 @@
 //! A history is the concatenation of committed turns: OrchestratorStarted, the consumed messages, and the events of the
 //! actions. An answer is applied completely or not at all.
 
-use std::collections::BTreeMap;
-
 use longhaul_types::Timestamp;
 
 use super::Model;
@@ -158,6 +156,11 @@ impl Model {
                 _ => self.do_one(id, act),
             }
         }
+        if self.is_stopped(id, taken) {
+            self.instance(id)
+                .tasks
+                .retain(|number, _| *number < made_after);
+        }
         self.fire_if_due(id, made_after);
         self.pass_termination_on(id);
         match ending.map(|act| (act.id, &act.deed)) {
@@ -187,6 +190,13 @@ impl Model {
             }
             _ => {}
         }
+    }
+
+    /// Returns whether a termination stops the work of a turn, even if the turn completes the instance.
+    fn is_stopped(&self, id: &str, taken: &[Event]) -> bool {
+        let is_termination = |it: &Event| matches!(it.what, What::ExecutionTerminated { .. });
+        self.tracks_descendants()
+            && (self.instances[id].is_terminating() || taken.iter().any(is_termination))
     }
 
     /// Returns the time of the events that a turn decides: that of the commit, but not before the turn began.
@@ -353,6 +363,7 @@ impl Model {
         parent.children.insert(number, waiting);
         let link = ParentLink {
             parent: parent.as_parent(id, action),
+            origin: parent.origin.clone(),
             number,
         };
         let beginning = Beginning {
@@ -418,7 +429,11 @@ impl Model {
         instance.status = status;
         instance.output = result;
         instance.failure = failure;
-        if status == Status::Terminated {
+        let is_stopped = self.is_stopped(id, taken);
+        if is_stopped && status != Status::Terminated {
+            self.instance(id).tasks.clear();
+        }
+        if is_stopped || status == Status::Terminated {
             self.terminate_children(id, taken);
         }
         self.after_the_end(id);
@@ -428,8 +443,13 @@ impl Model {
     pub(super) fn after_the_end(&mut self, id: &str) {
         let now = self.now;
         let keeps_tasks = self.slips(Slip::ActivitiesOutliveTermination);
-        let keeps_events = self.keeps_events() && self.instances[id].status == Status::Failed;
+        let keeps_events = self.keeps_events(self.instances[id].status);
+        if self.instances[id].status == Status::Terminated && !keeps_tasks {
+            self.instance(id).tasks.clear();
+        }
+        self.detach_children(id);
         self.tell_parent(id);
+        self.report_if_ended(id);
         self.leave_all_sections(id);
         let episode = self.number();
         let instance = self.instance(id);
@@ -441,10 +461,6 @@ impl Model {
             .retain(|it| keeps_events && it.sent.is_some());
         instance.replay_pending = false;
         instance.timers.clear();
-        instance.children.clear();
-        if instance.status == Status::Terminated && !keeps_tasks {
-            instance.tasks.clear();
-        }
     }
 
     /// Starts a new generation of the instance, with an empty history, a new execution and the given input. Its inbox
@@ -459,6 +475,7 @@ impl Model {
         carried: &[(String, Text, Timestamp)],
     ) {
         self.leave_all_sections(id);
+        self.detach_children(id);
         let execution = self.made_up();
         let old = self.instance(id);
         let mut inbox = std::mem::take(&mut old.inbox);
@@ -468,7 +485,6 @@ impl Model {
         old.version = version.or(old.version.take());
         old.custom_status_inherited = old.custom_status.is_some();
         old.history.clear();
-        old.children = BTreeMap::new();
         let timers = std::mem::take(&mut old.timers);
         old.inbox.push_back(Pending {
             sent: None,
@@ -523,6 +539,8 @@ impl Model {
             },
         };
         self.tell(&item.instance, Some(&task.execution), Event::inbound(what));
+        self.report_if_ended(&item.instance);
+        self.settle();
         Reply::Done
     }
 }

@@ -47,10 +47,9 @@ async fn a_job_spares_what_its_filter_leaves_out_and_stores_the_plain_syntax() {
     let node = start_in(&dir).await;
     begin(&node, "A", "taken").await;
     begin(&node, "My flow", "spared").await;
-    let q = "-name:'My flow' AND -input:a,b duration<2H";
+    let q = "-name:'My flow' AND -input:\"a,b\" duration<2H";
     let request = json!({ "action": "terminate", "q": q, "confirm": "default" });
     let job = done(&node, &format!("{HUB}/batches"), request).await;
-    assert!(job["terms"][1]["warning"].is_string(), "{job}");
     let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
     let job = until(&node, &path, |it| it["state"] != "running").await;
     assert_eq!(job["terms"][0]["text"], "-name:\"My flow\"");

@@ -174,15 +174,18 @@ async fn a_plan_reports_exclusions_that_match_nothing_and_its_suggestions_work()
         .await
     };
     for (q, left) in [
-        ("-tag:region=eu,us", 1),
-        ("-id:x,y", 1),
-        ("-tag:region:eu", 2),
+        ("-tag:region=\"eu,us\"", 1),
+        ("-id:\"x,y\"", 1),
+        ("-tag:\"region:eu\"", 2),
         ("-name:order", 1),
     ] {
         let literal = plan(q).await;
         assert_eq!(literal["matches"], 3, "{q}");
         let warning = literal["terms"][0]["unmatched"].as_str().expect(q);
         assert_eq!(get(&node, &list(q)).await["terms"][0]["unmatched"], warning);
+        let job = json!({ "action": "terminate", "q": q, "confirm": "default" });
+        let (_, refusal) = super::post(&node, &batches, job).await;
+        assert_eq!(refusal["error"]["message"], warning, "{refusal}");
         let followed = plan(warning.split('`').nth(3).expect("a suggestion")).await;
         assert_eq!(followed["matches"], left, "{warning}");
         assert!(

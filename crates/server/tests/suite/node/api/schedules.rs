@@ -4,7 +4,7 @@ use http::StatusCode;
 use longhaul_server::server::Server;
 use serde_json::{Value, json};
 
-use super::{HUB, done, get, post, until};
+use super::{HUB, done, get, post, typed, until};
 use crate::node::support::{self, Http, new_dir, start};
 
 const YEARLY: &str = "0 6 1 1 *";
@@ -163,7 +163,8 @@ async fn only_one_of_several_concurrent_creations_is_applied() {
 async fn skipped_runs_are_reported_until_the_advice_is_followed() {
     let dir = new_dir();
     let node = node(&dir).await;
-    create(&node, "sync", "* * * * * *").await;
+    let settings = json!({ "id": "sync", "orchestration": "Report", "cron": "* * * * * *", "overlap": "skip" });
+    applied(&node, "", settings).await;
     let is_skipping = |it: &Value| it["problems"].to_string().contains("runsSkipped");
     let schedule = until(&node, &format!("{HUB}/schedules/sync"), is_skipping).await;
     assert_eq!(
@@ -178,7 +179,7 @@ async fn skipped_runs_are_reported_until_the_advice_is_followed() {
     assert!(
         health
             .to_string()
-            .contains("schedule set sync --overlap allow --hub default"),
+            .contains("schedule set sync --overlap queue --hub default"),
         "{health}"
     );
     let port = support::dashboard_port(&node);
@@ -191,8 +192,111 @@ async fn skipped_runs_are_reported_until_the_advice_is_followed() {
     };
     gauge(1).await;
 
-    applied(&node, "/sync", json!({ "overlap": "allow" })).await;
+    applied(&node, "/sync", json!({ "overlap": "queue" })).await;
     until(&node, "/api/v1/health", |it| !is_reported(it)).await;
     gauge(0).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn past_due_times_run_once_and_in_order_and_a_restart_keeps_the_due_time() {
+    let dir = new_dir();
+    let node = node(&dir).await;
+    let created = create(&node, "report", "0 6 1 January *").await;
+    let cron = &created["cron"];
+    assert_eq!(
+        (&cron["expression"], &cron["overlap"]),
+        (&json!("0 6 1 Jan *"), &json!("queue"))
+    );
+    let id = |year: u32| format!("report-{year}-01-01T06:00:00Z");
+    let path = |year: u32| format!("{HUB}/orchestrations/{}", id(year));
+    let schedule = format!("{HUB}/schedules/report");
+    let backfill = async |to: &str| {
+        let range = json!({ "from": "2020-01-01T00:00:00Z", "to": to });
+        done(&node, &format!("{schedule}/backfill"), range).await
+    };
+    let has_runs = |count| move |it: &Value| it["runs"].as_array().map(Vec::len) == Some(count);
+    assert_eq!(
+        backfill("2021-06-01T00:00:00Z").await,
+        json!({ "instanceIds": [id(2020), id(2021)], "existing": 0 })
+    );
+    let first = until(&node, &schedule, has_runs(1)).await;
+    assert_eq!(
+        (&first["runs"][0]["instanceId"], &first["cron"]["queued"]),
+        (&json!(id(2020)), &json!(1))
+    );
+    done(&node, &format!("{}/terminate", path(2020)), json!({})).await;
+    until(&node, &schedule, has_runs(2)).await;
+    assert_eq!(
+        backfill("2022-06-01T00:00:00Z").await,
+        json!({ "instanceIds": [id(2022)], "existing": 2 })
+    );
+
+    let restart = format!("{}/restart", path(2020));
+    let (status, answer) = post(&node, &restart, json!({ "newInstanceId": true })).await;
+    assert_eq!(status, StatusCode::CONFLICT, "{answer}");
+    assert_eq!(
+        done(&node, &restart, json!({})).await["instanceId"],
+        id(2020)
+    );
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backfill_repeats_a_purged_run_only_if_that_is_confirmed() {
+    let dir = new_dir();
+    let node = node(&dir).await;
+    create(&node, "report", YEARLY).await;
+    let schedule = format!("{HUB}/schedules/report");
+    let backfill = format!("{schedule}/backfill");
+    let run = format!("{HUB}/orchestrations/report-2020-01-01T06:00:00Z");
+    let range = json!({ "from": "2020-01-01T00:00:00Z", "to": "2021-06-01T00:00:00Z" });
+    let has_runs = |count| move |it: &Value| it["runs"].as_array().map(Vec::len) == Some(count);
+    done(&node, &backfill, range.clone()).await;
+    until(&node, &schedule, has_runs(1)).await;
+    done(&node, &format!("{run}/terminate"), json!({})).await;
+    until(&node, &schedule, has_runs(2)).await;
+    done(&node, &format!("{run}/purge"), json!({})).await;
+
+    let (status, refusal) = post(&node, &backfill, range).await;
+    assert_eq!(
+        (status, &refusal["error"]["field"]),
+        (StatusCode::CONFLICT, &json!("allowRepeats"))
+    );
+    let line = "schedule backfill report --from 2020-01-01T06:00:00Z -o json --yes";
+    let words = Vec::from_iter(line.split(' '));
+    for (words, code, queued) in [(&words[..7], 5, 0), (&words[..], 0, 1)] {
+        assert_eq!(typed(&node, words).await, code);
+        assert_eq!(get(&node, &schedule).await["cron"]["queued"], queued);
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_that_do_not_begin_and_dropped_runs_reach_health() {
+    let dir = new_dir();
+    let node = start(&dir, |it| {
+        it.dashboard.searches_per_second = 100_000;
+        it.attention.waiting_after = std::time::Duration::from_secs(1);
+    });
+    let node = node.await.expect("starts");
+    let settings = json!({ "id": "sync", "orchestration": "Report", "cron": "* * * * * *", "catchUpSeconds": 10 });
+    applied(&node, "", settings).await;
+    for kind in ["pending", "late", "dropped"] {
+        let is_reported = |it: &Value| it.to_string().contains(&format!("schedule-runs-{kind}"));
+        until(&node, "/api/v1/health", is_reported).await;
+    }
+
+    let schedule = applied(&node, "/sync", json!({ "catchUpSeconds": 3_600 })).await;
+    let advice = schedule["problems"][1]["advice"].as_str().expect("advice");
+    let words = Vec::from_iter(advice.split(' '));
+    let [.., "--from", from, "--to", to, "--hub", _] = words[..] else {
+        panic!("{advice}");
+    };
+    let range = json!({ "from": from, "to": to });
+    done(&node, &format!("{HUB}/schedules/sync/backfill"), range).await;
+    let schedule = get(&node, &format!("{HUB}/schedules/sync")).await;
+    assert_eq!(schedule["cron"]["missed"], 0, "{schedule}");
+    assert!(!schedule.to_string().contains("runsDropped"), "{schedule}");
     node.stop().await;
 }

@@ -136,13 +136,13 @@ class EventScenarios extends SharedHub {
     }
 
     @Test
-    void an_event_to_nobody_is_refused_and_one_to_an_ended_instance_lost() {
+    void an_event_to_a_missing_or_finished_instance_is_rejected() {
         refused(Status.Code.NOT_FOUND, () -> hub.client().raiseEvent(unique("nobody"), "any", 1));
         hub.worker(w -> w.orchestration("end", ctx -> ctx.complete("over")));
         var id = hub.start("end");
         hub.ended(id, COMPLETED);
         var updated = hub.state(id).getLastUpdatedAt();
-        hub.client().raiseEvent(id, "any", 1);
+        refused(Status.Code.FAILED_PRECONDITION, () -> hub.client().raiseEvent(id, "any", 1));
         assertEquals(updated, hub.state(id).getLastUpdatedAt());
     }
 }

@@ -103,7 +103,7 @@ class LifecycleScenarios extends SharedHub {
         assertEquals(Map.of("reason", List.of("late", "wet")), state.readOutputAs(Map.class));
         // What comes later finds nothing left to do.
         hub.client().terminate(id, "again");
-        hub.client().raiseEvent(id, "go", "too late");
+        refused(Status.Code.FAILED_PRECONDITION, () -> hub.client().raiseEvent(id, "go", "too late"));
         assertEquals(state.getSerializedOutput(), hub.state(id).getSerializedOutput());
         assertEquals(TERMINATED, hub.state(id).getRuntimeStatus());
     }
