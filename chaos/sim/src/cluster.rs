@@ -39,4 +39,4 @@ pub use plan::Trouble;
 pub use schedules::run_with_schedules;
 pub use simulation::{has_trouble, run, run_with_mismatches, run_without_tokens};
 pub use task_queues::{Counted, run_limited};
-pub use tenants::run_with_tenants;
+pub use tenants::{run_with_tenants, run_with_unordered_tenants};

@@ -41,6 +41,17 @@ const RESUMES_AFTER: Duration = Duration::from_secs(4);
 /// Runs the plan of a seed with tenants; `echo` prints the trace.
 #[must_use]
 pub fn run_with_tenants(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    run(seed, &[1, 1, 2], sabotage, echo)
+}
+
+/// Does the same with a limit of two instances per tenant, under which they may begin in any order.
+#[must_use]
+pub fn run_with_unordered_tenants(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
+    run(seed, &[2], sabotage, echo)
+}
+
+/// The seed chooses one of the `limits`.
+fn run(seed: u64, limits: &[u32], sabotage: Sabotage, echo: bool) -> Outcome {
     let mut rng = Rng::new(seed, "tenants");
     let (plan, work) = long_plan::of(seed);
     let nodes = rng.pick(&[1, 3, 3]);
@@ -75,7 +86,7 @@ pub fn run_with_tenants(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome {
         nodes,
         replicas: if nodes == 1 { 1 } else { 3 },
         workers: Some(vec![]),
-        task_queues: [(DEFAULT_QUEUE, task_queue(rng.pick(&[1, 1, 2])))].into(),
+        task_queues: [(DEFAULT_QUEUE, task_queue(rng.pick(limits)))].into(),
         long: Some(long),
         ..plan
     };

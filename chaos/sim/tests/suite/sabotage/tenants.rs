@@ -1,7 +1,7 @@
 //! Tests the simulation itself: a tenant that waits in vain or begins out of order breaks a promise within a few seeds.
 
 use longhaul_sim::Sabotage;
-use longhaul_sim::cluster::run_with_tenants;
+use longhaul_sim::cluster::{run_with_tenants, run_with_unordered_tenants};
 
 use crate::common::expect_caught;
 
@@ -42,12 +42,12 @@ fn starts_that_are_not_compared_across_partitions() {
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn permits_that_exceed_the_limit_of_a_tenant() {
-    let run = |seed| run_with_tenants(seed, Sabotage::PermitsTwice, false).violation;
-    // A run ends at its first violation, and a surplus permit can also let an instance overtake an older one.
-    let mut broken = (0..SEEDS).filter_map(run).map(|it| it.invariant);
-    assert_eq!(
-        broken.find(|it| *it != "the instances of a tenant begin oldest first"),
-        Some("the limit for the instances of a tenant holds")
+    // With a limit of one, a surplus permit can break the start order first, and a run ends at its first violation.
+    expect_caught(
+        run_with_unordered_tenants,
+        0..SEEDS,
+        Sabotage::PermitsTwice,
+        &["the limit for the instances of a tenant holds"],
     );
 }
 
