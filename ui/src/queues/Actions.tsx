@@ -1,6 +1,6 @@
 /** The buttons of a task queue, and their dialogs. */
 import { useNavigate } from "@tanstack/react-router";
-import { change, path } from "../api/client";
+import { change, path, withQuery } from "../api/client";
 import { useDeletion } from "../api/deletions";
 import type { Queue, QueuesChanged } from "../api/types";
 import { command } from "../logic/cli";
@@ -58,7 +58,10 @@ export function QueueDialog({ hub, queue, verb, onClose }: Asked & { hub: string
       verb="Delete"
       danger
       command={command("queue delete", [queue.name], { hub })}
-      send={() => deletion(() => change<QueuesChanged>("DELETE", url))}
+      // The dialog already says that a pause ends.
+      send={(keepPauses) =>
+        deletion(() => change<QueuesChanged>("DELETE", withQuery(url, { keepPauses: keepPauses && !queue.pause })))
+      }
       onDone={() => void navigate({ to: "/hubs/$hub/queues", params: { hub }, replace: true })}
       onClose={onClose}
     >

@@ -268,15 +268,16 @@ async fn change(
     session: &mut Session<'_>,
     output: Output,
 ) -> Result<QueuesChanged, Failure> {
+    let keeping = |keeps: bool| format!("{path}?{KEEP_PAUSES}={keeps}");
     if !is_agreed {
-        let conditional = format!("{path}?{KEEP_PAUSES}=true");
+        let conditional = keeping(true);
         let attempt = api.try_change(KEEP_PAUSES, method.clone(), &conditional, body);
         match attempt.await? {
             Ok(changed) => return Ok(changed),
             Err(reason) => session.agree(&reason, output).await?,
         }
     }
-    api.change(method, path, body).await
+    api.change(method, &keeping(false), body).await
 }
 
 pub(super) async fn execute(

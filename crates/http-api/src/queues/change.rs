@@ -70,7 +70,9 @@ pub(crate) async fn change<D: Into<Decision>>(
             let releases = releases(dashboard, hub.id, &before, &after).await;
             if mode == Mode::KeepPauses && !releases.is_empty() {
                 let message = Phrase::join(releases, "; ").plain();
-                return Err(Refusal::new(ErrorCode::FailedPrecondition, message).about(KEEP_PAUSES));
+                let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+                let hint = "add ?keepPauses=false to release this work";
+                return Err(refusal.about(KEEP_PAUSES).hint(hint));
             }
             notes.extend(releases);
         }

@@ -30,17 +30,16 @@ const REASON_MAX: usize = 500;
 #[serde(rename_all = "camelCase")]
 #[into_params(parameter_in = Query)]
 pub(super) struct ChangeParameters {
-    /// Whether to reject the change if it would release work from a paused task queue. Otherwise,
-    /// the response includes a note about the released work.
+    /// Whether to reject the change if it would release work from a paused task queue. Default: true, unless the request sets
+    /// `prunePaused`. With false, the response includes a note about the released work.
     keep_pauses: Option<bool>,
 }
 
 impl ChangeParameters {
     fn mode(self) -> Mode {
-        if self.keep_pauses == Some(true) {
-            Mode::KeepPauses
-        } else {
-            Mode::Store
+        match self.keep_pauses {
+            Some(false) => Mode::Store,
+            Some(true) | None => Mode::KeepPauses,
         }
     }
 }
@@ -85,6 +84,8 @@ pub(super) async fn apply(
     let hub = dashboard.hub(&hub)?;
     let (mode, action) = if request.dry_run {
         (Mode::DryRun, "check")
+    } else if request.prune_paused && parameters.keep_pauses.is_none() {
+        (Mode::Store, "apply")
     } else {
         (parameters.mode(), "apply")
     };

@@ -64,12 +64,11 @@ def test_pruning_spares_a_paused_task_queue_unless_it_is_told_otherwise(own_serv
     assert paused.completed("refunds") == sum(range(REFUNDS))
 
 
-def test_a_change_that_lets_paused_work_go_is_refused_on_request_and_noted_otherwise(own_server: Server, paused: Hub):
+def test_a_change_that_lets_paused_work_go_is_refused_unless_it_is_confirmed(own_server: Server, paused: Hub):
     url = f"http://127.0.0.1:{own_server.dashboard_port}/api/v1/hubs/default/queues"
     for method, path, body in [("DELETE", "/stop", {}), ("POST", "/stop", {"activities": ["credit"]}),
                                ("POST", "", {"queues": {"stop": {}}})]:
-        request = Request(f"{url}{path}?keepPauses=true", json.dumps(body).encode(), {"Content-Type": "application/json"},
-                          method=method)
+        request = Request(f"{url}{path}", json.dumps(body).encode(), {"Content-Type": "application/json"}, method=method)
         with pytest.raises(HTTPError) as refused:
             urlopen(request)
         assert (refused.value.code, json.load(refused.value)["error"]["field"]) == (409, "keepPauses")

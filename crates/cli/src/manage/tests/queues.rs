@@ -14,7 +14,7 @@ async fn a_user_is_asked_before_paused_work_goes() {
     let (yes, no): (Answers, Answers) = (|| Ok("y".to_owned()), || Ok(String::new()));
     let requests = [
         format!("{REQUEST}?keepPauses=true {{}}"),
-        format!("{REQUEST} {{}}"),
+        format!("{REQUEST}?keepPauses=false {{}}"),
     ];
     for (answers, code, sent) in [(yes, 0, 2), (no, 5, 1)] {
         let api = FakeApi::start().await;
@@ -50,5 +50,5 @@ async fn a_script_needs_yes_to_let_paused_work_go() {
         (ended.code, ended.progress),
         (0, format!("note: {RELEASE}\n"))
     );
-    assert_eq!(api.asked(), [format!("{REQUEST} {{}}")]);
+    assert_eq!(api.asked(), [format!("{REQUEST}?keepPauses=false {{}}")]);
 }
