@@ -83,7 +83,7 @@ pub(crate) fn of_reply(reply: Reply, id: &InstanceId) -> Result<(), Status> {
     }
 }
 
-/// Returns the error for rewind options that do not fit an instance. The HTTP API replaces it with the reason.
+/// Returns the error for rewind options that do not fit an instance.
 pub(crate) fn rewind_not_allowed(id: &InstanceId) -> String {
     format!("the state of instance '{id}' does not allow this rewind")
 }

@@ -52,8 +52,8 @@ pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
 pub use rewinds::{
-    AdvisedRewind, Compensations, Descendant, Descendants, Hazard, Parent, RewindPreview,
-    RewindRefusal,
+    AdvisedRewind, CheckedRewind, Compensations, Descendant, Descendants, Hazard, Parent,
+    RewindPreview, RewindRefusal,
 };
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

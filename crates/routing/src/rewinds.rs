@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use longhaul_engine::command::Undo;
 use longhaul_engine::history::Frames;
 use longhaul_engine::rewind::{
-    self, Advice, ChildFate, Compensation, Condition, Obstacle, OverdueTimer, ParentCall,
+    self, Advice, Before, ChildFate, Compensation, Condition, Obstacle, OverdueTimer, ParentCall,
     PlannedChild, Repeat, Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
 };
 use longhaul_engine::{Command, InstanceKey, InstanceView, Status};
@@ -92,6 +92,8 @@ pub struct Descendants {
     pub running_nothing: Vec<InstanceId>,
     /// The first one whose rewind ignores a compensation.
     compensated: Option<(InstanceId, Compensation)>,
+    /// The first terminated one that starts over although it may have done work.
+    terminated: Option<InstanceId>,
     /// Number of the results that those keep, without the results that their children may give.
     pub kept: usize,
     /// Number of the external events that those have kept for the rewind.
@@ -109,6 +111,8 @@ pub struct Descendant {
     pub child: PlannedChild,
     /// The effect of the rewind on it.
     pub fate: ChildFate,
+    /// Whether its ID belongs to an instance that a client or a parent with another ID has started.
+    pub is_id_taken: bool,
 }
 
 /// One of the rewinds that repair a tree of instances.
@@ -173,9 +177,68 @@ fn within(child: Condition, action: Condition) -> Condition {
     }
 }
 
+/// Returns whether an instance would repeat work if it started over by this plan.
+fn may_have_worked(view: &InstanceView, restart: &RewindPlan) -> bool {
+    // The plan only knows the last generation.
+    let has_past = view
+        .ties
+        .as_ref()
+        .is_some_and(|it| it.origin != view.execution);
+    has_past
+        || !restart.children.is_empty()
+        || restart.repeats.iter().any(|it| it.before != Before::Failed)
+}
+
+/// The options of a rewind that has passed the checks that the instance's partition cannot make. Every rewind needs them.
+#[derive(Clone, Debug)]
+pub struct CheckedRewind {
+    options: RewindOptions,
+    /// The execution that was checked.
+    execution: ExecutionId,
+}
+
+impl RewindPreview {
+    /// Accepts the rewind with the options of this preview.
+    ///
+    /// # Errors
+    /// [`RewindRefusal::Unsafe`].
+    pub fn accept(self, options: RewindOptions) -> Result<CheckedRewind, RewindRefusal> {
+        match self.hazard {
+            Some(hazard) => Err(RewindRefusal::Unsafe(Box::new(hazard))),
+            None => Ok(CheckedRewind {
+                options,
+                execution: self.execution,
+            }),
+        }
+    }
+}
+
 impl Router {
-    /// Returns the command for a rewind, after the checks that the instance's partition cannot make. Every interface gets its command
-    /// here. The partition refuses it if the instance is no longer the one that was checked.
+    /// Checks a rewind for a caller that has no preview of it, and knows nothing about compensations. The rewind creates `execution`.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn check_rewind(
+        &self,
+        key: &InstanceKey,
+        execution: &ExecutionId,
+        options: RewindOptions,
+    ) -> Result<Result<CheckedRewind, RewindRefusal>, ReadError> {
+        let preview =
+            self.preview_rewind(key, (&options, Compensations::Possible), Timestamp::EPOCH);
+        Ok(match preview.await? {
+            Ok(preview) => preview.accept(options),
+            // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it refuses the command,
+            // because no instance has the new execution, even if it has failed in the meantime.
+            Err(RewindRefusal::NotFound | RewindRefusal::Obstacle(_)) => Ok(CheckedRewind {
+                options,
+                execution: execution.clone(),
+            }),
+            Err(refusal) => Err(refusal),
+        })
+    }
+
+    /// Returns the command for a rewind. The partition refuses it if the instance is no longer the one that was checked.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -184,21 +247,11 @@ impl Router {
         key: &InstanceKey,
         execution: ExecutionId,
         reason: Option<Bytes>,
-        (mut options, compensations): (RewindOptions, Compensations),
+        checked: CheckedRewind,
     ) -> Result<Result<Command, RewindRefusal>, ReadError> {
-        let preview = self.preview_rewind(key, (&options, compensations), Timestamp::EPOCH);
-        let checked = match preview.await? {
-            Ok(preview) => match preview.hazard {
-                Some(hazard) => return Ok(Err(RewindRefusal::Unsafe(Box::new(hazard)))),
-                None => preview.execution,
-            },
-            // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it refuses the command,
-            // because no instance has the new execution, even if it has failed in the meantime.
-            Err(RewindRefusal::NotFound | RewindRefusal::Obstacle(_)) => execution.clone(),
-            Err(refusal) => return Ok(Err(refusal)),
-        };
+        let mut options = checked.options;
         if self.has(Feature::RewindOptions) {
-            options.if_execution = Some(checked);
+            options.if_execution = Some(checked.execution);
         }
         if let Some(child) = self.child_lost_before_upgrade(key, &options).await? {
             return Ok(Err(RewindRefusal::ChildNeedsUpgrade(child)));
@@ -532,6 +585,11 @@ impl Router {
                         let ignored = Compensation::ignored_by(&subject, &plan, level);
                         all.compensated = ignored.map(|it| (child.instance.clone(), it));
                     }
+                    if fate == ChildFate::StartsAgain(Restart::Terminated)
+                        && may_have_worked(&view, &plan)
+                    {
+                        all.terminated.get_or_insert_with(|| child.instance.clone());
+                    }
                     all.add(&child, &plan);
                     let mut children = plan.children;
                     for it in &mut children {
@@ -578,6 +636,7 @@ impl Router {
         Ok(Descendant {
             parent: parent.key.id.clone(),
             fate: child.fate(parent, view.as_ref()),
+            is_id_taken: view.is_some_and(|it| it.parent.as_ref() != Some(&parent.key.id)),
             child,
         })
     }

@@ -101,8 +101,8 @@ async fn add(
             Command::Rewind {
                 execution, reason, ..
             } => {
-                rewind_instance::command(service, &key, execution, reason, Default::default())
-                    .await?
+                let checked = rewind_instance::check(service, &key, &execution, None).await?;
+                rewind_instance::command(service, &key, execution, reason, checked).await?
             }
             other => other,
         };

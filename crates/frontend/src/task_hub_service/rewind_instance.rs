@@ -1,12 +1,12 @@
-//! RewindInstance: removes the failures of a failed instance, so that it continues. Only the HTTP API can set further options, which it
-//! passes as extensions of the request.
+//! RewindInstance: removes the failures of a failed instance, so that it continues. Only the HTTP API can set further options. It
+//! checks the rewind itself, and passes the result as an extension of the request.
 
 use bytes::Bytes;
 use longhaul_engine::rewind::{FromStep, Obstacle, RewindOptions};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_routing::{Compensations, RewindRefusal};
+use longhaul_routing::{CheckedRewind, ReadError, RewindRefusal};
 use longhaul_types::{ExecutionId, Feature, NeedsUpgrade};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
@@ -29,19 +29,17 @@ pub(super) async fn call(
     let name = service.name_of(Rpc::RewindInstance, hub, &request);
     let audit = Audit::of(&request);
     audit.instance("rewind", &request.get_ref().instance_id);
-    let from = step_of(request.metadata())?.map(FromStep::first);
-    let options = request.extensions().get::<RewindOptions>().cloned();
-    let options = options
-        .or(from.map(RewindOptions::from))
-        .unwrap_or_default();
-    let from = options.from.as_ref().map(|it| it.name.clone());
-    let compensations = request.extensions().get::<Compensations>().copied();
-    let options = (options, compensations.unwrap_or_default());
+    let from = step_of(request.metadata())?;
+    let checked = request.extensions().get::<CheckedRewind>().cloned();
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let execution = service.fresh_id();
     let reason = from_proto::rewind_reason(request, &service.limits_in(hub))?;
-    let rewind = command(service, &key, execution, reason, options).await?;
+    let checked = match checked {
+        Some(checked) => checked,
+        None => check(service, &key, &execution, from.clone()).await?,
+    };
+    let rewind = command(service, &key, execution, reason, checked).await?;
     let reply = dependencies
         .router
         .client(&key)
@@ -59,18 +57,42 @@ pub(super) async fn call(
     Ok(RewindInstanceResponse {})
 }
 
-/// Returns the command for a rewind, unless it would give a wrong result, or the cluster cannot make it yet.
+/// Rejects a rewind that would give a wrong result. `from` names the step at which it starts.
+pub(crate) async fn check(
+    service: &TaskHubService,
+    key: &InstanceKey,
+    execution: &ExecutionId,
+    from: Option<String>,
+) -> Result<CheckedRewind, Status> {
+    let options = from
+        .map(FromStep::first)
+        .map(RewindOptions::from)
+        .unwrap_or_default();
+    let router = &service.dependencies.router;
+    accepted(key, router.check_rewind(key, execution, options).await)
+}
+
+/// Returns the command for a rewind, unless the cluster cannot make it yet.
 pub(crate) async fn command(
     service: &TaskHubService,
     key: &InstanceKey,
     execution: ExecutionId,
     reason: Option<Bytes>,
-    options: (RewindOptions, Compensations),
+    checked: CheckedRewind,
 ) -> Result<Command, Status> {
     let router = &service.dependencies.router;
-    let command = router.rewind_command(key, execution, reason, options).await;
-    let command = command.map_err(|error| status::of_read_error(&error))?;
-    command.map_err(|refusal| {
+    accepted(
+        key,
+        router.rewind_command(key, execution, reason, checked).await,
+    )
+}
+
+fn accepted<T>(
+    key: &InstanceKey,
+    outcome: Result<Result<T, RewindRefusal>, ReadError>,
+) -> Result<T, Status> {
+    let outcome = outcome.map_err(|error| status::of_read_error(&error))?;
+    outcome.map_err(|refusal| {
         Status::failed_precondition(match refusal {
             RewindRefusal::NeedsUpgrade(refusal) => refusal.to_string(),
             RewindRefusal::ChildNeedsUpgrade(child) => format!(

@@ -7,7 +7,7 @@ use longhaul_routing::RewindPreview;
 use crate::render;
 
 /// The late events of an instance and of the descendants that are rewound with it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Events {
     pub(crate) delivered: Option<LateEvents>,
     pub(crate) dropped: Option<LateEvents>,

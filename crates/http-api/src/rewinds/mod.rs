@@ -17,7 +17,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, FromStep, RewindOptions, StepOutcome};
 use longhaul_http_types::{BatchRequest, ErrorCode, ReasonRequest, RewindPlan};
 use longhaul_proto::sidecar::RewindInstanceRequest;
-use longhaul_routing::{Compensations, RewindPreview, RewindRefusal};
+use longhaul_routing::Compensations;
 use longhaul_types::{ExecutionId, Feature, excerpt};
 use serde::{Deserialize, Serialize};
 
@@ -173,16 +173,30 @@ impl Wanted {
     }
 }
 
-/// Rewinds an instance. If an `execution` is given, it must be the current one.
+/// Rewinds an instance, and returns the late events that this delivers and drops. If an `execution` is given, it must be the current one.
 pub(crate) async fn rewind(
     dashboard: &Dashboard,
     (hub, key): (&str, &InstanceKey),
     wanted: &Wanted,
     execution: Option<ExecutionId>,
     reason: Option<String>,
-) -> Result<(), Refusal> {
+) -> Result<Events, Refusal> {
     let mut options = wanted.resolve(dashboard, key).await?;
     options.if_execution = execution.or(options.if_execution);
+    let scope = (&options, wanted.compensations());
+    let preview = dashboard
+        .router()
+        .preview_rewind(key, scope, dashboard.timestamp());
+    let accepted = preview.await?.and_then(|preview| {
+        let events = Events::of(&preview, &options);
+        Ok((events, preview.accept(options.clone())?))
+    });
+    let (events, checked) = match accepted {
+        Ok(accepted) => accepted,
+        Err(refusal) => {
+            return Err(refusals::explain(dashboard, (hub, key), &options, refusal).await);
+        }
+    };
     let instance_id = key.id.as_str().to_owned();
     let mut request = to_hub(
         hub,
@@ -191,43 +205,9 @@ pub(crate) async fn rewind(
             reason,
         },
     )?;
-    request.extensions_mut().insert(options.clone());
-    request.extensions_mut().insert(wanted.compensations());
-    let Err(status) = dashboard.calls().rewind_instance(request).await else {
-        return Ok(());
-    };
-    if status.code() != tonic::Code::FailedPrecondition {
-        return Err(status.into());
-    }
-    // The service cannot spell out commands, so a plan explains its refusals better.
-    let scope = (&options, wanted.compensations());
-    let preview = dashboard
-        .router()
-        .preview_rewind(key, scope, dashboard.timestamp());
-    let refusal = match preview.await {
-        Ok(Err(refusal)) => refusal,
-        Ok(Ok(RewindPreview {
-            hazard: Some(hazard),
-            ..
-        })) => RewindRefusal::Unsafe(Box::new(hazard)),
-        _ => return Err(status.into()),
-    };
-    Err(refusals::explain(dashboard, (hub, key), &options, refusal).await)
-}
-
-/// Returns the late events that a rewind would deliver and drop; none if it would be rejected.
-pub(crate) async fn events(
-    dashboard: &Dashboard,
-    key: &InstanceKey,
-    wanted: &Wanted,
-) -> Result<Events, Refusal> {
-    let _permit = dashboard.budget().take().await?;
-    let options = wanted.resolve(dashboard, key).await?;
-    let router = dashboard.router();
-    let scope = (&options, wanted.compensations());
-    let preview = router.preview_rewind(key, scope, dashboard.timestamp());
-    let preview = preview.await?.ok();
-    Ok(preview.map_or_else(Events::default, |it| Events::of(&it, &options)))
+    request.extensions_mut().insert(checked);
+    dashboard.calls().rewind_instance(request).await?;
+    Ok(events)
 }
 
 /// Returns the plan of a rewind. The caller must hold a permit for reading histories.

@@ -168,6 +168,7 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
         parent,
         child,
         fate,
+        ..
     } = descendant;
     let is_direct = parent == root;
     let starts_again = match fate {

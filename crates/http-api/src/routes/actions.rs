@@ -224,8 +224,7 @@ pub(super) async fn rewind(
     };
     let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", permit).await?;
     let execution = how.execution_id.map(ExecutionId::new);
-    let events = rewinds::events(&dashboard, &key, &wanted).await?;
-    rewinds::rewind(
+    let events = rewinds::rewind(
         &dashboard,
         (&hub.name, &key),
         &wanted,

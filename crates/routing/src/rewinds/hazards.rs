@@ -11,7 +11,7 @@ use longhaul_engine::rewind::{
     Subject,
 };
 use longhaul_engine::{InstanceKey, InstanceView, Status};
-use longhaul_types::{HubId, InstanceId, excerpt};
+use longhaul_types::{InstanceId, excerpt};
 
 use super::{ANCESTORS_MAX, Parent, RewindPreview};
 use crate::errors::ReadError;
@@ -40,10 +40,12 @@ pub enum Hazard {
     CompensatedAbove(InstanceId, Compensation),
     /// An unrelated instance has taken the ID of this descendant, which would start over and replace that instance.
     IdTaken(InstanceId),
+    /// This descendant was terminated, and would start over and repeat its steps.
+    Terminated(InstanceId),
 }
 
 impl Hazard {
-    /// Returns the instance that has reacted to the failure, or has been replaced.
+    /// Returns the instance that has reacted to the failure, or would start over.
     #[must_use]
     pub fn instance(&self) -> &InstanceId {
         match self {
@@ -51,7 +53,8 @@ impl Hazard {
             Self::Compensated(id, _)
             | Self::CompensatedAndHandled(id, _)
             | Self::CompensatedAbove(id, _)
-            | Self::IdTaken(id) => id,
+            | Self::IdTaken(id)
+            | Self::Terminated(id) => id,
         }
     }
 
@@ -79,35 +82,17 @@ impl Router {
         let hazard = match (above.or(own), preview.descendants.compensated.clone()) {
             // The step that the caller has chosen says nothing about the descendants.
             (None, Some((id, it))) => Some(self.hazard_below(InstanceKey::new(hub, id), it).await?),
-            (None, None) if options.from.is_none() => self.taken_id(hub, preview).await?,
+            (None, None) if options.from.is_none() => taken_id(preview),
             (found, _) => found,
         };
-        Ok(hazard.filter(|it| compensations == Compensations::Possible || it.is_certain()))
-    }
-
-    /// Finds a descendant that starts over because another parent or a client has reused its ID.
-    async fn taken_id(
-        &self,
-        hub: HubId,
-        preview: &RewindPreview,
-    ) -> Result<Option<Hazard>, ReadError> {
-        for it in &preview.descendants.found {
-            // A child whose start was refused has never run.
-            let has_run = it
-                .child
-                .failure
-                .as_ref()
-                .is_none_or(|it| it.kind != ID_TAKEN);
-            let starts_over = it.fate == ChildFate::StartsAgain(Restart::Replaced);
-            if has_run && starts_over && it.child.condition == Condition::Always {
-                let key = InstanceKey::new(hub, it.child.instance.clone());
-                let view = self.client(&key).view(&key).await?;
-                if view.is_some_and(|view| view.parent.as_ref() != Some(&it.parent)) {
-                    return Ok(Some(Hazard::IdTaken(key.id)));
-                }
-            }
-        }
-        Ok(None)
+        let hazard =
+            hazard.filter(|it| compensations == Compensations::Possible || it.is_certain());
+        let terminated = preview
+            .descendants
+            .terminated
+            .clone()
+            .filter(|_| !options.reopen);
+        Ok(hazard.or(terminated.map(Hazard::Terminated)))
     }
 
     /// Returns the hazard of a descendant's compensation, so that its alternatives are not refused in turn.
@@ -179,6 +164,21 @@ impl Router {
     }
 }
 
+/// Finds a descendant that starts over because another parent or a client has reused its ID.
+fn taken_id(preview: &RewindPreview) -> Option<Hazard> {
+    let taken = preview.descendants.found.iter().find(|it| {
+        // A child whose start was refused has never run.
+        let was_refused = it
+            .child
+            .failure
+            .as_ref()
+            .is_some_and(|it| it.kind == ID_TAKEN);
+        let starts_over = it.fate == ChildFate::StartsAgain(Restart::Replaced);
+        it.is_id_taken && starts_over && !was_refused && it.child.condition == Condition::Always
+    });
+    taken.map(|it| Hazard::IdTaken(it.child.instance.clone()))
+}
+
 /// Returns whether a parent was rewound after its child had ended.
 fn was_rewound_since(parent: &Subject, child: &InstanceView) -> bool {
     let rewound = parent.events.iter().rfind(|it| read(it) == Stored::Rewound);
@@ -199,6 +199,13 @@ impl fmt::Display for Hazard {
                     out,
                     "the sub-orchestration {id} was replaced by an unrelated instance, so it would repeat its successful steps and \
                      delete that instance; do the remaining steps in a new orchestration, or add --only-failed to accept this"
+                );
+            }
+            Self::Terminated(_) => {
+                return write!(
+                    out,
+                    "the sub-orchestration {id} was terminated, so it would start over and repeat its steps; add --reopen to continue \
+                     it where it stopped, or purge it to start it over"
                 );
             }
             Self::Compensated(_, it)

@@ -111,7 +111,19 @@ impl<'a> Family<'a> {
         options: (RewindOptions, Compensations),
     ) -> Result<Command, RewindRefusal> {
         let (key, execution) = (key(id), ExecutionId::new(format!("rewound {id}")));
-        let command = self.router.rewind_command(&key, execution, None, options);
+        let checked = match options {
+            (options, Compensations::Possible) => {
+                let checked = self.router.check_rewind(&key, &execution, options);
+                checked.await.expect("readable")?
+            }
+            (options, known) => {
+                let preview = self
+                    .router
+                    .preview_rewind(&key, (&options, known), Timestamp::EPOCH);
+                preview.await.expect("readable")?.accept(options)?
+            }
+        };
+        let command = self.router.rewind_command(&key, execution, None, checked);
         command.await.expect("readable")
     }
 }
@@ -440,6 +452,24 @@ async fn reopening_is_advised_if_a_child_was_terminated_after_its_parent_had_fai
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_terminated_child_does_not_start_over_if_it_has_done_work() {
+    for has_worked in [true, false] {
+        let cluster = Cluster::start().await;
+        let mut family = Family::start(cluster.router(BYSTANDER)).await;
+        let child = family.child.clone();
+        let work = has_worked.then(|| (1, send("Charge")));
+        family.turn_with(&child, Vec::from_iter(work)).await;
+        family.child_turn(2, end(Status::Terminated)).await;
+        family.turn(PARENT, 2, end(Status::Failed)).await;
+        let expected = has_worked.then(|| Hazard::Terminated(key(&child).id));
+        for known in [Compensations::Possible, Compensations::RuledOut] {
+            assert_eq!(family.hazard(PARENT, known).await, expected);
+        }
+        assert!(family.command(PARENT, reopen()).await.is_ok());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_execution_that_was_checked_is_rewound() {
     let cluster = Cluster::start().await;
     let router = cluster.router(BYSTANDER);
@@ -447,9 +477,9 @@ async fn only_the_execution_that_was_checked_is_rewound() {
     let client = router.client(&key(PARENT));
     let check = async |execution: &str| {
         let (key, execution) = (key(PARENT), ExecutionId::new(execution));
-        let command = router
-            .rewind_command(&key, execution, None, Default::default())
-            .await;
+        let checked = router.check_rewind(&key, &execution, RewindOptions::default());
+        let checked = checked.await.expect("readable").expect("it is safe");
+        let command = router.rewind_command(&key, execution, None, checked).await;
         command.expect("readable").expect("it is safe")
     };
     let changed = Some(Reply::NotRewound(Obstacle::ExecutionChanged));

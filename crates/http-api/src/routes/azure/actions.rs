@@ -113,7 +113,8 @@ async fn apply(
         }
         Some(EventType::ExecutionRewound(it)) => {
             let key = InstanceKey::new(hub_id, InstanceId::trusted(instance_id));
-            rewinds::rewind(dashboard, (hub, &key), &Wanted::default(), None, it.reason).await
+            rewinds::rewind(dashboard, (hub, &key), &Wanted::default(), None, it.reason).await?;
+            Ok(())
         }
         Some(EventType::EventRaised(it)) => {
             dashboard
