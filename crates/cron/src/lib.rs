@@ -12,9 +12,9 @@ mod second;
 mod settings;
 
 pub use expression::{Expression, abbreviate_names, check_unambiguous};
-pub use longhaul_engine::entity::CRON_ENTITY;
+pub use longhaul_engine::entity::{CRON_ENTITY, cron_entity_id as entity_id};
 pub use operations::run;
-pub use request::{Request, entity_id, run_id, schedule_of_due_run};
+pub use request::{Request, run_id, schedule_of_due_run};
 pub use schedule::{Backfill, Gap, GapReason, QUEUED_MAX, Schedule};
 pub use second::Second;
 pub use settings::{Changes, Invalid, Overlap, Settings};

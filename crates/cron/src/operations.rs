@@ -149,6 +149,7 @@ impl Entity<'_> {
                 self.send(actions);
             }
             (Request::Backfill(backfill), Some(schedule)) => schedule.backfill(&backfill)?,
+            (Request::CancelBackfills, Some(schedule)) => schedule.discard_backfills(),
         }
         let actions = self.schedule.as_mut().map(|it| it.poll(now));
         self.send(actions.into_iter().flatten());

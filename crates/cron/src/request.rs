@@ -22,6 +22,8 @@ pub enum Request {
     Watch(String),
     /// Queues runs for past due times. Needs [`longhaul_types::Feature::ScheduleQueues`].
     Backfill(Backfill),
+    /// Removes the runs of backfills that have not started. Needs the same feature.
+    CancelBackfills,
 }
 
 impl Request {
@@ -35,6 +37,7 @@ impl Request {
             Self::Pause => ("pause", None),
             Self::Resume => ("resume", None),
             Self::Delete => ("delete", None),
+            Self::CancelBackfills => ("cancel-backfills", None),
             Self::Watch(instance) => ("watch", Some(instance.clone())),
             Self::Backfill(backfill) => {
                 let json = serde_json::to_string(backfill).expect("keys are strings");
@@ -55,6 +58,7 @@ impl Request {
             "pause" => Self::Pause,
             "resume" => Self::Resume,
             "delete" => Self::Delete,
+            "cancel-backfills" => Self::CancelBackfills,
             "backfill" => Self::Backfill(
                 serde_json::from_str(input)
                     .map_err(|error| format!("the backfill is invalid: {error}"))?,
@@ -70,12 +74,6 @@ impl Request {
             }
         })
     }
-}
-
-/// Returns the ID of the entity that stores a schedule.
-#[must_use]
-pub fn entity_id(schedule: &str) -> InstanceId {
-    InstanceId::trusted(format!("@{CRON_ENTITY}@{schedule}"))
 }
 
 /// Returns the instance ID of the run that is due at this time, such as `nightly-2027-01-04T05:00:00Z`.

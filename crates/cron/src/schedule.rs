@@ -99,7 +99,7 @@ pub enum GapReason {
     Expired,
     /// The run was the oldest one in a full queue.
     QueueFull,
-    /// The run was queued when the overlap policy was set to [`Overlap::Skip`].
+    /// The run was queued when the overlap policy was set to [`Overlap::Skip`], or its backfill was canceled.
     Discarded,
 }
 
@@ -187,13 +187,13 @@ impl Schedule {
 
     /// Changes the settings. They apply to the due times after `now`, and to the runs that are queued.
     pub(crate) fn update(&mut self, changes: Changes, now: Second) -> Result<(), Invalid> {
-        let discards_queue = changes.overlap == Some(Overlap::Skip);
+        let skips = changes.overlap == Some(Overlap::Skip);
         let settings = self.settings.clone().with(changes);
         settings.validate(now)?;
         self.end_catch_up(now);
         self.settings = settings;
-        if discards_queue {
-            self.discard_queue();
+        if skips {
+            self.discard_late_runs();
         } else if self.settings.overlap == Overlap::Queue {
             self.queue.late.extend(self.pending.take());
         }

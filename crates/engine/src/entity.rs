@@ -43,6 +43,12 @@ pub fn is_built_in(id: &InstanceId) -> bool {
     id.entity_name() == Some(CRON_ENTITY)
 }
 
+/// Returns the ID of the entity that stores a cron schedule.
+#[must_use]
+pub fn cron_entity_id(schedule: &str) -> InstanceId {
+    InstanceId::trusted(format!("@{CRON_ENTITY}@{schedule}"))
+}
+
 /// Returns the ID of the schedule whose runs have IDs like this one: the schedule's ID, followed by a due time or by the time of a
 /// manual run.
 #[must_use]

@@ -305,7 +305,7 @@ pub struct ScheduleRequest {
     /// Orchestration tags. An update replaces all tags. Only for cron schedules.
     pub tags: Option<BTreeMap<String, String>>,
     /// The policy of a cron schedule for a run that is due while the previous one is in progress.
-    /// Default: `queue`. Setting `skip` discards the runs that are queued.
+    /// Default: `queue`. Setting `skip` discards the late runs that are queued, but not those of backfills.
     pub overlap: Option<ScheduleOverlap>,
     /// How late a cron schedule can still start a run, after an outage or behind an earlier run, in
     /// seconds. Default: 24 hours.

@@ -300,9 +300,12 @@ test("create a cron schedule with a preview, and remove a setting", async () => 
   expect(stored).toMatchObject({ tags: { team: "sales" }, cron: { overlap: "allow", timeZone: "Asia/Tokyo" } });
   expect(stored.orchestrationInput).toBeUndefined();
   await page.getByRole("button", { name: "Backfill…" }).click();
-  await submit(dialog, { From: "2019-06-01T00:00", To: "2020-06-01T00:00" }, "Backfill");
+  await enter(dialog, { From: "2019-06-01T00:00", To: "2020-06-01T00:00" });
+  await dialog.getByRole("button", { name: "Backfill", exact: true }).click();
+  await dialog.getByText("may have run already").waitFor();
+  await submit(dialog, {}, "Backfill anyway");
   await page.getByTitle("yearly-2019-12-31T22:30:00Z").waitFor();
-  calm();
+  expect(here.complaints.splice(0).filter((complaint) => !complaint.includes("409"))).toEqual([]);
 });
 
 test("pause, resume and delete a schedule", async () => {

@@ -285,6 +285,11 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/schedules/{id}/backfill",
         start("backfill"),
     ),
+    (
+        "POST",
+        "/api/v1/hubs/{hub}/schedules/{id}/backfill/cancel",
+        manage("cancel the backfill"),
+    ),
     ("GET", "/api/v1/hubs/{hub}/schedules/{id}", READ),
     (
         "POST",

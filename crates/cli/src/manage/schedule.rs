@@ -107,14 +107,17 @@ pub struct BackfillArgs {
     #[command(flatten)]
     named: Identified,
     /// The due time to run, or the start of a range, such as `2026-12-18T05:00:00Z`
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
-    from: Time,
+    #[arg(long, value_name = "TIME", value_parser = past_time, required_unless_present = "cancel")]
+    from: Option<Time>,
     /// The end of the range, inclusive [default: the same as --from]
     #[arg(long, value_name = "TIME", value_parser = past_time)]
     to: Option<Time>,
     /// Skip the confirmation prompt, even if due times may have run already
     #[arg(short, long)]
     yes: bool,
+    /// Cancel the runs of earlier backfills that have not started
+    #[arg(long, conflicts_with_all = ["from", "to"])]
+    cancel: bool,
 }
 
 /// Parses a time with a zone. Unlike the other times of a schedule, it cannot be a duration from now.
@@ -287,9 +290,13 @@ async fn backfill(
         from,
         to,
         yes,
+        cancel,
     }: BackfillArgs,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
+    let Some(from) = from.filter(|_| !cancel) else {
+        return cancel_backfill(&named, session).await;
+    };
     let api = Api::open_hub(&named.target)?;
     let path = api.in_hub(&["schedules", &named.id, "backfill"]);
     let mut request = BackfillRequest {
@@ -310,6 +317,31 @@ async fn backfill(
     };
     let table = tables::backfilled(&one_line(&named.id), &result);
     session.say(named.target.target.output, shown(&result, table))?;
+    Ok(Outcome::Done)
+}
+
+async fn cancel_backfill(
+    named: &Identified,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let api = Api::open_hub(&named.target)?;
+    let path = api.in_hub(&["schedules", &named.id, "backfill", "cancel"]);
+    let change: ScheduleChange = api
+        .post(&format!("{path}?wait={WAIT_SECONDS}"), &json!({}))
+        .await?;
+    let (id, reason) = (
+        one_line(&named.id),
+        one_line(change.reason.as_deref().unwrap_or_default()),
+    );
+    let table = match change.outcome {
+        ScheduleOutcome::Applied => format!("{id}: backfill canceled"),
+        ScheduleOutcome::Queued => format!("{id}: cancellation queued; {reason}"),
+        ScheduleOutcome::Rejected => {
+            let message = format!("cannot cancel the backfill of schedule {id}: {reason}");
+            return Err(Failure::new(FailureKind::Refused, message));
+        }
+    };
+    session.say(named.target.target.output, shown(&change, table))?;
     Ok(Outcome::Done)
 }
 

@@ -114,13 +114,13 @@ impl Schedule {
             || self.open_runs.contains(&run_id(&self.id, due))
     }
 
-    /// Returns whether a due time may have run although it has no instance. That instance may have been purged, or the schedule may
-    /// have run at another time of that day, before its expression was changed.
+    /// Returns whether a due time may have run although it has no instance. That instance may have been purged, even under an
+    /// earlier schedule with this ID, or the schedule may have run at another time of that day, before its expression was changed.
     #[must_use]
     pub fn may_have_run(&self, due: Second) -> bool {
         let includes = |(first, last): (Second, Second)| (first..=last).contains(&due);
         let is_in_gap = self.gaps.iter().any(|it| includes((it.from, it.to)));
-        self.queue.backfilled.is_some_and(includes) || (due > self.created_at && !is_in_gap)
+        self.queue.backfilled.is_some_and(includes) || !is_in_gap
     }
 
     pub(crate) fn backfill(&mut self, backfill: &Backfill) -> Result<(), String> {
@@ -196,14 +196,19 @@ impl Schedule {
         }
     }
 
-    pub(super) fn discard_queue(&mut self) {
-        let Queue {
-            late, requested, ..
-        } = &mut self.queue;
-        for times in [requested, late].map(std::mem::take) {
-            if let Some((first, last)) = times.first().zip(times.last()) {
-                self.record_gap(*first, *last, times.len() as u64, GapReason::Discarded);
-            }
+    pub(super) fn discard_late_runs(&mut self) {
+        let times = std::mem::take(&mut self.queue.late);
+        self.record_discarded(&times);
+    }
+
+    pub(crate) fn discard_backfills(&mut self) {
+        let times = std::mem::take(&mut self.queue.requested);
+        self.record_discarded(&times);
+    }
+
+    fn record_discarded(&mut self, times: &BTreeSet<Second>) {
+        if let Some((first, last)) = times.first().zip(times.last()) {
+            self.record_gap(*first, *last, times.len() as u64, GapReason::Discarded);
         }
     }
 

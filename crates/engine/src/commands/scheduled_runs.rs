@@ -1,10 +1,10 @@
 //! Tells a cron schedule whether one of its runs is in progress.
 
-use longhaul_types::{Feature, InstanceId};
+use longhaul_types::Feature;
 
 use super::context::Context;
 use super::delivery;
-use crate::entity::{CRON_ENTITY, schedule_of_run};
+use crate::entity::{cron_entity_id, schedule_of_run};
 use crate::key::InstanceKey;
 use crate::tables::TableFault;
 
@@ -17,6 +17,5 @@ pub(crate) fn reopened(context: &mut Context<'_>, key: &InstanceKey) -> Result<(
     let Some(schedule) = schedule_of_run(key.id.as_str()) else {
         return Ok(());
     };
-    let entity = InstanceId::trusted(format!("@{CRON_ENTITY}@{schedule}"));
-    delivery::check_instance(context, key, entity)
+    delivery::check_instance(context, key, cron_entity_id(schedule))
 }

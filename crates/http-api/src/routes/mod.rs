@@ -150,6 +150,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(schedules::get, schedules::update))
         .routes(routes!(schedules::run))
         .routes(routes!(schedules::backfill))
+        .routes(routes!(schedules::cancel_backfill))
         .routes(routes!(schedules::preview))
         .routes(routes!(schedules::pause))
         .routes(routes!(schedules::resume))

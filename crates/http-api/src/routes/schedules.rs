@@ -285,6 +285,18 @@ pub(super) async fn backfill(
     answer(schedule::backfill::queue(&dashboard, &hub, &id, &request).await?)
 }
 
+/// Cancels the runs of backfills that have not started. The schedule lists them as skipped.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/backfill/cancel", tag = "entities",
+    params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
+    responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
+pub(super) async fn cancel_backfill(
+    State(dashboard): State<Dashboard>,
+    Path((hub, id)): Path<(String, String)>,
+    Query(parameters): Query<ChangeParameters>,
+) -> Accepted {
+    change(&dashboard, &hub, &id, Change::CancelBackfills, parameters).await
+}
+
 /// Returns the request for the run that the schedule would start itself.
 async fn start_request(
     dashboard: &Dashboard,
@@ -370,7 +382,9 @@ async fn change(
         Change::Pause => allowed_actions::check(&actions.pause)?,
         Change::Resume => allowed_actions::check(&actions.resume)?,
         Change::Delete => allowed_actions::check(&actions.delete)?,
-        Change::Backfill(_) => {}
+        Change::Backfill(_) | Change::CancelBackfills => {
+            dashboard.router().require(Feature::ScheduleQueues)?
+        }
     }
     send(dashboard, &hub, entity, change, parameters).await
 }

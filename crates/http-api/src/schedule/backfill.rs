@@ -93,7 +93,7 @@ fn check_repeats_nothing(schedule: &Schedule, times: &[Second]) -> Result<(), Re
         [first, .., last] => format!("{} due times from {first} to {last}", doubtful.len()),
     };
     let message = format!(
-        "{which} may have run already, in an instance that was purged or before the schedule was changed"
+        "{which} may have run already, in an instance that was deleted, or before the schedule was created or changed"
     );
     let refusal = Refusal::new(ErrorCode::FailedPrecondition, message).about("allowRepeats");
     Err(refusal.hint("choose another range, or send \"allowRepeats\": true"))

@@ -137,7 +137,9 @@ fn gap(gap: &Gap) -> ScheduleGap {
         GapReason::Outage => "the server was unavailable".to_owned(),
         GapReason::Expired => "the wait exceeded the catch-up window".to_owned(),
         GapReason::QueueFull => "the queue was full".to_owned(),
-        GapReason::Discarded => "the overlap policy was set to skip".to_owned(),
+        GapReason::Discarded => {
+            "the backfill was canceled, or the overlap policy was set to skip".to_owned()
+        }
     };
     let kind = match gap.reason.is_missed() {
         true => ScheduleProblemKind::RunsMissed,

@@ -19,6 +19,8 @@ pub(crate) enum Change<'a> {
     Delete,
     /// Only for cron schedules.
     Backfill(&'a Backfill),
+    /// Only for cron schedules.
+    CancelBackfills,
 }
 
 /// The entity operation for a change.
@@ -37,7 +39,11 @@ impl<'a> Change<'a> {
     pub(crate) fn settings(self) -> Option<&'a ScheduleRequest> {
         match self {
             Self::Create(settings) | Self::Update(settings) => Some(settings),
-            Self::Pause | Self::Resume | Self::Delete | Self::Backfill(_) => None,
+            Self::Pause
+            | Self::Resume
+            | Self::Delete
+            | Self::Backfill(_)
+            | Self::CancelBackfills => None,
         }
     }
 
@@ -49,6 +55,7 @@ impl<'a> Change<'a> {
             Self::Resume => Request::Resume,
             Self::Delete => Request::Delete,
             Self::Backfill(backfill) => Request::Backfill(backfill.clone()),
+            Self::CancelBackfills => Request::CancelBackfills,
         };
         request.into()
     }
@@ -65,7 +72,7 @@ impl<'a> Change<'a> {
             Self::Pause => ["pause_schedule", "PauseSchedule"],
             Self::Resume => ["resume_schedule", "ResumeSchedule"],
             Self::Delete => ["delete", "delete"],
-            Self::Backfill(_) => return Err(super::backfill::needs_cron()),
+            Self::Backfill(_) | Self::CancelBackfills => return Err(super::backfill::needs_cron()),
         };
         let options = self.settings().map(|it| match sdk {
             Sdk::Python => python_options(it, present),

@@ -157,7 +157,7 @@ fn rejection(
             it.settings.clone().with(cron_changes(request)) == it.settings
         }
         (Change::Create(_), state) => state.is_some(),
-        (Change::Update(_) | Change::Backfill(_), _) => false,
+        (Change::Update(_) | Change::Backfill(_) | Change::CancelBackfills, _) => false,
         (Change::Pause, _) => status == Some(ScheduleStatus::Paused),
         (Change::Resume, _) => status == Some(ScheduleStatus::Active),
         (Change::Delete, state) => state.is_none(),

@@ -147,6 +147,20 @@ fn a_backfill_follows_the_overlap_policy_and_ignores_the_window() {
 }
 
 #[test]
+fn a_backfill_survives_a_change_of_the_policy_and_ends_if_it_is_canceled() {
+    let mut leader = Leader::with(every_minute(Overlap::Queue));
+    leader.backfill(-240, -60);
+    leader.request(&Request::Update(every_minute(Overlap::Skip)));
+    leader.end_run(-240);
+    leader.run_until(20);
+    assert_eq!(leader.started, [-240, -180]);
+    leader.request(&Request::CancelBackfills);
+    leader.work_until(60);
+    assert_eq!(leader.started, [-240, -180, 60]);
+    assert_eq!(leader.gaps(), [gap(-120, -60, 2, GapReason::Discarded)]);
+}
+
+#[test]
 fn a_long_backfill_does_not_make_regular_runs_expire() {
     let mut leader = Leader::with(Changes {
         catch_up_seconds: Some(20),
@@ -161,7 +175,7 @@ fn a_long_backfill_does_not_make_regular_runs_expire() {
 }
 
 #[test]
-fn only_gaps_and_times_before_the_schedule_are_known_not_to_have_run() {
+fn only_gaps_are_known_not_to_have_run() {
     let mut leader = Leader::with(every_minute(Overlap::Skip));
     leader.run_until(250);
     leader.work_until(310);
@@ -170,9 +184,9 @@ fn only_gaps_and_times_before_the_schedule_are_known_not_to_have_run() {
         let times = (-1..=5).map(|it: i64| it * 60);
         Vec::from_iter(times.filter(|due| schedule.may_have_run(ORIGIN.plus(*due))))
     };
-    assert_eq!(doubtful(&mut leader), [60, 300]);
+    assert_eq!(doubtful(&mut leader), [-60, 0, 60, 300]);
     leader.backfill(180, 180);
-    assert_eq!(doubtful(&mut leader), [60, 180, 300]);
+    assert_eq!(doubtful(&mut leader), [-60, 0, 60, 180, 300]);
 }
 
 #[test]

@@ -212,7 +212,7 @@ async fn past_due_times_run_once_and_in_order_and_a_restart_keeps_the_due_time()
     let path = |year: u32| format!("{HUB}/orchestrations/{}", id(year));
     let schedule = format!("{HUB}/schedules/report");
     let backfill = async |to: &str| {
-        let range = json!({ "from": "2020-01-01T00:00:00Z", "to": to });
+        let range = json!({ "from": "2020-01-01T00:00:00Z", "to": to, "allowRepeats": true });
         done(&node, &format!("{schedule}/backfill"), range).await
     };
     let has_runs = |count| move |it: &Value| it["runs"].as_array().map(Vec::len) == Some(count);
@@ -252,13 +252,14 @@ async fn a_backfill_repeats_a_purged_run_only_if_that_is_confirmed() {
     let run = format!("{HUB}/orchestrations/report-2020-01-01T06:00:00Z");
     let range = json!({ "from": "2020-01-01T00:00:00Z", "to": "2021-06-01T00:00:00Z" });
     let has_runs = |count| move |it: &Value| it["runs"].as_array().map(Vec::len) == Some(count);
-    done(&node, &backfill, range.clone()).await;
+    let confirmed = json!({ "from": range["from"], "to": range["to"], "allowRepeats": true });
+    done(&node, &backfill, confirmed).await;
     until(&node, &schedule, has_runs(1)).await;
     done(&node, &format!("{run}/terminate"), json!({})).await;
     until(&node, &schedule, has_runs(2)).await;
     done(&node, &format!("{run}/purge"), json!({})).await;
 
-    let (status, refusal) = post(&node, &backfill, range).await;
+    let (status, refusal) = post(&node, &backfill, range.clone()).await;
     assert_eq!(
         (status, &refusal["error"]["field"]),
         (StatusCode::CONFLICT, &json!("allowRepeats"))
@@ -269,6 +270,15 @@ async fn a_backfill_repeats_a_purged_run_only_if_that_is_confirmed() {
         assert_eq!(typed(&node, words).await, code);
         assert_eq!(get(&node, &schedule).await["cron"]["queued"], queued);
     }
+
+    let cancel = ["schedule", "backfill", "report", "--cancel"];
+    assert_eq!(typed(&node, &cancel).await, 0);
+    assert_eq!(get(&node, &schedule).await["cron"]["queued"], 0);
+
+    // A new schedule with the same ID knows nothing of the purged run.
+    applied(&node, "/report/delete", json!({})).await;
+    create(&node, "report", YEARLY).await;
+    assert_eq!(post(&node, &backfill, range).await.0, StatusCode::CONFLICT);
     node.stop().await;
 }
 
