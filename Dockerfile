@@ -31,12 +31,14 @@ RUN mkdir /tmp/image /layer \
 
 FROM scratch
 COPY --from=build /layer/ /
-COPY --from=build --chown=65532:65532 /layer/data /data
-ENV PATH=/usr/bin
+COPY --from=build --chown=65532:0 --chmod=0770 /layer/data /data
+COPY --from=build --chown=65532:0 --chmod=0770 /layer/backups /backups
+COPY --from=build --chown=65532:0 --chmod=0770 /layer/config /config
+ENV PATH=/usr/bin LONGHAUL_DEFAULT_HOST=0.0.0.0 LONGHAUL_NODE_FILE=/data/.node.json
 USER 65532:65532
 WORKDIR /data
 VOLUME /data
 EXPOSE 8080 8082
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["longhaul", "probe"]
 ENTRYPOINT ["longhaul"]
-CMD ["dev", "--host", "0.0.0.0"]
+CMD ["dev"]

@@ -132,6 +132,7 @@ def longhaul(binary: str, setup: Setup, generator: str | None = None) -> Iterato
                 "LISTEN__GRPC": at(node, 0),
                 "LISTEN__DASHBOARD": at(node, 1),
                 "LISTEN__METRICS": "off",
+                "AUTH__ANONYMOUS": "admin",
                 **setup.settings,
             }
             if setup.nodes > 1:

@@ -36,6 +36,8 @@ auth:
   # Permissions for unauthenticated callers: `none`, or a role from docs/reference/rights.md. With `admin`, anyone who can reach the
   # Service has full access.
   anonymous: none
+  # Lets Prometheus scrape metrics without `metrics.key`. Defaults to false. An upgrade keeps the running release's behavior.
+  anonymousMetrics: null
 
   # Lets pods authenticate with their service account tokens, so you have no API keys to distribute. The Service then also exposes
   # port 443. See examples/manifests/signed-in-program.yaml for an example pod.
@@ -47,12 +49,12 @@ auth:
     issuer: https://kubernetes.default.svc.cluster.local
     audience: longhaul
 
-# Secret containing the node certificate (`ca.crt`, `tls.crt`, `tls.key`) and the initial API key (`admin.key`). If the name is
-# empty, a Job creates the Secret once. (A template would generate a new certificate authority on every render.)
+# Secret containing the node certificate (`ca.crt`, `tls.crt`, `tls.key`) and the initial API keys (`admin.key`, `metrics.key`). If
+# the name is empty, a Job creates the Secret once. (A template would generate a new certificate authority on every render.)
 credentials:
   secretName: ""
 
-# Issues node certificates with cert-manager. If enabled, only `admin.key` is read from the Secret above.
+# Issues node certificates with cert-manager. If enabled, only the API keys are read from the Secret above.
 certManager:
   enabled: false
   # The issuer must sign certificates for `nodes.longhaul`. Anyone who holds such a certificate can join as a node.
@@ -60,8 +62,9 @@ certManager:
 
 # TLS for applications, browsers and the CLI.
 tls:
-  # `optional` accepts both TLS and plaintext connections, `required` accepts only TLS, and `none` accepts only plaintext.
-  mode: optional
+  # `required` accepts only TLS, `optional` also accepts plaintext connections, and `none` accepts only those. Use the last two behind
+  # a proxy or in a service mesh. Defaults to `required`. An upgrade keeps accepting plaintext if the running release does.
+  mode: ""
   # Secret containing `tls.crt` and `tls.key`. Defaults to the node certificate, which is valid for the Service's DNS names.
   secretName: ""
   # If you use `required` with your own Secret, set `host` to a hostname in the certificate that reaches the Service. For a private
@@ -187,6 +190,8 @@ restore:
   partitions: 0
   # Runs work as soon as the cluster starts. By default, each restored task hub is paused until you run `longhaul hub resume NAME`.
   resume: false
+  # Enables the API keys in a backup from a PVC, including any that were revoked after it was taken. A bucket's keys are always enabled.
+  enableKeys: false
   # Restores even if the bucket shows that the original cluster or a successor may still be running, as it does in a drill.
   force: false
 

@@ -200,7 +200,7 @@ class BackupNode(Node):
     def require_keys(self) -> None:
         """Restarts the node so that it refuses callers without a valid key."""
         self.stop()
-        self.set({"auth.anonymous": "none"})
+        self.set({"auth.anonymous": "none", "auth.anonymous_metrics": "true"})
         self.start()
 
     def accepts(self, key: str) -> bool:

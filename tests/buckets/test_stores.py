@@ -95,6 +95,8 @@ def test_the_newest_single_backups_are_kept_and_restored(rig: Rig, bucket: Bucke
     restored = rig.restored("newer", bucket)
     assert sorted(rig.hub(restored).query()) == ["first", "second", "third"]
     restored.require_keys()
+    assert not restored.accepts(key)
+    restored.ask("key", "enable", "shop", "--key-file", restored.data / "credentials" / "admin.key")
     assert restored.accepts(key)
     assert sorted(rig.hub(rig.restored("older", bucket, "--cluster", older["id"])).query()) == ["first", "second"]
 

@@ -1,12 +1,15 @@
 """Runs an orchestration with the official SDK: program.py ADDRESS [SECONDS]
 
-With SECONDS, its activity takes that long. Prints `started` once the activity runs, and the result in the end.
+With IDENTITY_ENDPOINT and IDENTITY_HEADER, it signs in with that key. With SECONDS, its activity takes that long.
+Prints `started` once the activity runs, and the result in the end.
 """
 
 import json
+import os
 import sys
 import time
 
+from azure.identity import ManagedIdentityCredential
 from durabletask import task
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
 from durabletask.azuremanaged.worker import DurableTaskSchedulerWorker
@@ -25,7 +28,8 @@ def doubled(ctx: task.OrchestrationContext, given: dict):
 
 
 address, seconds = sys.argv[1], float(sys.argv[2]) if len(sys.argv) > 2 else 0
-options = dict(host_address=address, taskhub="default", token_credential=None, secure_channel=False)
+credential = ManagedIdentityCredential() if os.environ.get("IDENTITY_ENDPOINT") else None
+options = dict(host_address=address, taskhub="default", token_credential=credential, secure_channel=address.startswith("https"))
 with DurableTaskSchedulerWorker(**options) as worker:
     worker.add_activity(double)
     worker.add_orchestrator(doubled)

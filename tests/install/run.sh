@@ -13,7 +13,7 @@ STEPS_WITHIN_S=120
 ACTIVITY_S=6
 STOP_TIMEOUT_S=2
 # Checks that need a machine.
-ON_MACHINES=11
+ON_MACHINES=14
 
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 here="$root/tests/install"
@@ -85,18 +85,25 @@ follow() {
     on_machine env --chdir="$3" bash -o pipefail -ec "$sudo; $steps"
 }
 
-# Runs the program with the network of the machine.
+# Runs the program with the network of the machine. It connects to $endpoint with the API key $key, and trusts $scratch/ca.pem.
 program() {
-    timeout "$PROGRAM_WITHIN_S" "$here/machine.sh" net "$machine" "$python" "$here/program.py" http://localhost:8080 "$@"
+    local endpoint="${endpoint:-http://localhost:8080}"
+    IDENTITY_ENDPOINT="${key:+$endpoint/identity/token}" IDENTITY_HEADER="${key:-}" \
+        GRPC_DEFAULT_SSL_ROOTS_FILE_PATH="$scratch/ca.pem" REQUESTS_CA_BUNDLE="$scratch/ca.pem" \
+        timeout "$PROGRAM_WITHIN_S" "$here/machine.sh" net "$machine" "$python" "$here/program.py" "$endpoint" "$@"
+}
+
+# Checks that the program fails with this advice.
+program_is_told() { # ADVICE
+    local output
+    if output="$(program 2>&1)"; then return 1; fi
+    grep --fixed-strings "$1" <<<"$output"
 }
 
 # Waits for the server, and checks the result of an orchestration.
 orchestration_runs() {
-    local deadline=$((SECONDS + READY_WITHIN_S)) result
-    until "$here/machine.sh" net "$machine" "$LONGHAUL_BIN" probe; do
-        [ "$SECONDS" -lt "$deadline" ]
-        sleep 0.2
-    done
+    local result
+    wait_for "$here/machine.sh" net "$machine" "$LONGHAUL_BIN" probe
     result="$(program)"
     grep --line-regexp 42 <<<"$result"
 }
@@ -142,36 +149,110 @@ tarball_is_installed() {
     on_machine bash -c 'tar -xzf packages/*.tar.gz'
     unpacked="$(on_machine bash -c 'echo /root/longhaul-*/')"
     follow "$root/deploy/package/README.md" Install "$unpacked"
-    orchestration_runs
+    key="$(on_machine longhaul key create shop --role contributor)" orchestration_runs
     on_machine test -s /usr/local/share/man/man1/longhaul-server.1
 }
 
-# Starts the image as a container engine does, without engine: its files as a read-only root, its user, and its command.
-image_runs() {
+# Prepares the image as a container engine does, without engine: its files as a read-only root, and new volumes. Afterward,
+# `contained` runs a command with its user and environment.
+install_image() {
+    rm -rf "$scratch/image"
     mkdir "$scratch/image"
     python3 "$here/image.py" unpack "$packages/longhaul.tar" "$scratch/image"
     tar --create --directory "$scratch" image | on_machine tar --extract --numeric-owner
     on_machine bash -ec '
         source image/start
+        printf "127.0.0.1%s n%s\n" 1 1 2 2 3 3 >>image/root/etc/hosts
         mount --bind image/root image/root
-        mount -t tmpfs -o "mode=700,uid=${user[0]},gid=${user[1]}" tmpfs "image/root$directory"
+        for volume in image/root/{data,backups,config}; do
+            mount -t tmpfs -o "$(stat --format mode=%a,uid=%u,gid=%g "$volume")" tmpfs "$volume"
+        done
         mount -o remount,bind,ro image/root
         contained() {
             exec env --ignore-environment "${environment[@]}" unshare --root=image/root --wd="$directory" \
                 --setgid="${user[1]}" --setuid="${user[0]}" "$@"
         }
-        declare -f contained >>image/start
-        contained "${command[@]}"' &
+        declare -f contained >>image/start'
+}
+
+in_image() { on_machine bash -ec "source image/start; $1"; }
+
+wait_for() {
+    local deadline=$((SECONDS + READY_WITHIN_S))
+    until "$@"; do
+        [ "$SECONDS" -lt "$deadline" ]
+        sleep 0.2
+    done
+}
+
+image_runs() {
+    local status=(curl --silent --output /dev/null --write-out '%{http_code}' http://localhost:8082/api/v1/hubs)
+    install_image
+    in_image 'contained "${command[@]}"' &
     orchestration_runs
-    on_machine bash -ec 'source image/start; contained "${health[@]}"'
+    in_image 'contained "${health[@]}"'
+    [ "$("$here/machine.sh" net "$machine" "${status[@]}" --header "Host: longhaul")" = 200 ]
+    [ "$("$here/machine.sh" net "$machine" "${status[@]}" --header "Host: rebound.example")" = 403 ]
+}
+
+# With another command, port and user. Engines put a user that the image does not know into the group of root.
+image_runs_a_shared_server() {
+    local key endpoint=https://localhost:9000
+    install_image
+    on_machine tee --append image/start <<<'user=(1000 0)'
+    in_image 'contained longhaul server --port 9000' &
+    wait_for in_image 'contained "${health[@]}"'
+    key="$(in_image 'contained longhaul key create shop --role contributor')"
+    on_machine cat image/root/data/longhaul-data/credentials/ca.pem >"$scratch/ca.pem"
+    program | grep --line-regexp 42
+    key="" program_is_told "longhaul key create"
+    in_image 'contained longhaul backup create /backups'
+}
+
+# Runs the commands of the Compose file. The nodes share one network here, so each gets an address of its own.
+compose_cluster_runs() {
+    local file="$root/deploy/compose-cluster.yaml" key endpoint=https://localhost:8080 start init node
+    { read -r start; read -r init; } < <(sed --quiet 's/^ *command: \[\(.*\)\]/\1/p' "$file" | tr --delete ,)
+    install_image
+    # Compose runs it at every start.
+    for _ in first second; do in_image "contained longhaul $init"; done
+    for node in 1 2 3; do
+        in_image "environment+=(LONGHAUL_CONFIG=$(grep --only-matching "/config/.*/n$node/longhaul.toml" "$file")
+                                LONGHAUL_NODE_FILE=/data/n$node.json LONGHAUL_LISTEN__PEERS=127.0.0.1$node:8081)
+                  contained longhaul $(sed "s/longhaul-data/n$node/; s/0.0.0.0/127.0.0.1$node/" <<<"$start")" &
+    done
+    wait_for in_image 'environment+=(LONGHAUL_NODE_FILE=/data/n1.json); contained longhaul cluster wait'
+    key="$(in_image 'environment+=(LONGHAUL_NODE_FILE=/data/n1.json); contained longhaul key create shop --role contributor')"
+    on_machine cat image/root/config/cluster/n1/ca.pem >"$scratch/ca.pem"
+    # The published port.
+    on_machine systemd-run --socket-property ListenStream=127.0.0.1:8080 /usr/lib/systemd/systemd-socket-proxyd 127.0.0.12:8080
+    program | grep --line-regexp 42
+    key="" program_is_told "longhaul key create"
 }
 
 deb_is_installed() {
     follow "$guide" "Debian and Ubuntu" /root/packages
     on_machine systemd-analyze verify longhaul.service
-    orchestration_runs
+    key="$(on_machine cat packages/shop.key)" orchestration_runs
+    program_is_told "longhaul key create"
+    # Other users of the machine get no key.
+    if on_machine runuser -u nobody -- longhaul hub list; then return 1; fi
     on_machine ps -o user= -p "$(service_pid)" | grep --line-regexp longhaul
     on_machine bash -c 'source /usr/share/bash-completion/completions/longhaul; complete -p longhaul'
+}
+
+# The package of 0.5 had its configuration as a conffile, and was open to local callers.
+upgrade_keeps_access() {
+    on_machine bash -ec '
+        dpkg-deb --raw-extract packages/longhaul_*.deb old
+        sed --in-place "s/^Version: .*/Version: 0.5.0/" old/DEBIAN/control
+        mv old/usr/share/longhaul/longhaul.toml old/etc/longhaul/
+        echo /etc/longhaul/longhaul.toml >old/DEBIAN/conffiles
+        dpkg-deb --build -Znone old old.deb
+        dpkg --install old.deb
+        apt-get install ./packages/longhaul_*.deb' | grep 'auth.anonymous = "admin"'
+    orchestration_runs
+    on_machine longhaul config check --config /etc/longhaul/longhaul.toml | grep "is valid"
 }
 
 # systemd would kill the server after STOP_TIMEOUT_S, unless the server asks for more time.
@@ -184,7 +265,7 @@ stop_waits_for_activities() {
         systemctl daemon-reload
         systemctl restart longhaul"
     # Its client loses the connection when the server has stopped.
-    program "$ACTIVITY_S" >"$scratch/activity" 2>&1 &
+    key="$(on_machine cat packages/shop.key)" program "$ACTIVITY_S" >"$scratch/activity" 2>&1 &
     activity=$!
     until grep --quiet started "$scratch/activity"; do
         [ "$((SECONDS - began))" -lt "$READY_WITHIN_S" ]
@@ -201,10 +282,17 @@ stop_waits_for_activities() {
     on_machine systemctl start longhaul
 }
 
-# A program without a key is refused, and the installed key works.
-keys_are_required() {
+# An address that is not a loopback one stands for another machine.
+other_machines_need_tls() {
+    local key
+    key="$(on_machine cat packages/shop.key)"
+    "$here/machine.sh" net "$machine" ip address add 198.18.0.1/32 dev lo
+    "$here/machine.sh" net "$machine" ip route add default dev lo src 198.18.0.1
     follow "$guide" "Configure the service" /root
-    ! on_machine longhaul hub list
+    on_machine cat ca.pem >"$scratch/ca.pem"
+    endpoint=https://198.18.0.1:8080 orchestration_runs
+    key="" endpoint=http://198.18.0.1:8080 program_is_told "https://"
+    orchestration_runs
 }
 
 upgrade_keeps_configuration_and_data() {
@@ -216,29 +304,23 @@ upgrade_keeps_configuration_and_data() {
         dpkg-deb --raw-extract packages/longhaul_*.deb next/files
         sed --in-place "s/^Version: .*/Version: 1000/" next/files/DEBIAN/control
         dpkg-deb --build -Znone next/files next/longhaul_1000.deb'
-    files="ls -lR /etc/longhaul; sha256sum /etc/longhaul/*; longhaul instance list -o name --key-file /etc/longhaul/admin.key"
+    files="ls -lR /etc/longhaul; sha256sum /etc/longhaul/*; longhaul instance list -o name"
     on_machine bash -ec "$files" >"$scratch/before"
-    follow "$guide" "Debian and Ubuntu" /root/next
+    on_machine apt-get install ./next/longhaul_1000.deb
     [ "$(service_pid)" != "$before" ]
-    on_machine longhaul cluster wait --key-file /etc/longhaul/admin.key
+    on_machine longhaul cluster wait
     on_machine bash -ec "$files" >"$scratch/after"
     diff "$scratch/before" "$scratch/after"
 }
 
 # With the audit file of the manual, and a bucket on a drive.
 writes_outside_its_data() {
-    local admin=(--key-file /etc/longhaul/admin.key) deadline
-    # The configuration ends with the section [auth].
-    grep '^audit_file = ' "$root/docs/operate/audit.md" | on_machine tee --append /etc/longhaul/longhaul.toml
+    { echo '[auth]'; grep '^audit_file = ' "$root/docs/operate/audit.md"; } | on_machine tee --append /etc/longhaul/longhaul.toml
     on_machine tee --append /etc/longhaul/longhaul.toml <<<$'[backup]\nurl = "file:///mnt/backups/longhaul"'
     follow "$guide" "Allow additional directories" /root
-    on_machine longhaul cluster wait "${admin[@]}"
-    on_machine longhaul key list "${admin[@]}"
-    deadline=$((SECONDS + READY_WITHIN_S))
-    until on_machine bash -ec 'grep /api/v1/keys /var/log/longhaul/audit.jsonl; test -s /mnt/backups/longhaul/*/cluster.json'; do
-        [ "$SECONDS" -lt "$deadline" ]
-        sleep 0.2
-    done
+    on_machine longhaul cluster wait
+    on_machine longhaul key list
+    wait_for on_machine bash -ec 'grep /api/v1/keys /var/log/longhaul/audit.jsonl; test -s /mnt/backups/longhaul/*/cluster.json'
 }
 
 node_joins_a_cluster() {
@@ -266,6 +348,7 @@ cluster_is_restored() {
     other_nodes_start new
     follow "$page" Restoring /
     on_machine longhaul cluster status "${admin[@]}" | grep "3 replicas each"
+    on_machine longhaul key enable shop
     on_machine systemctl stop longhaul
     on_machine longhaul instance get payment --key-file shop.key --endpoint http://127.0.0.1:8090
     on_machine systemctl stop longhaul-new-n2 longhaul-new-n3
@@ -340,9 +423,15 @@ if reason="$("$here/machine.sh" check)"; then
     new_machine
     check "image runs with a read-only root" image_runs
     new_machine
+    check "image runs a shared server with any port and user" image_runs_a_shared_server
+    new_machine
+    check "Compose cluster requires keys, and serves TLS" compose_cluster_runs
+    new_machine
+    check "upgrade from 0.5 keeps clients' access" upgrade_keeps_access
+    new_machine
     check "Debian package runs as a service" deb_is_installed
     check "service stops after running activities" stop_waits_for_activities
-    check "service requires keys" keys_are_required
+    check "service requires TLS from other machines" other_machines_need_tls
     check "upgrade keeps configuration and data" upgrade_keeps_configuration_and_data
     check "service writes its audit file, and a bucket on a drive" writes_outside_its_data
     check "service becomes a node of a cluster" node_joins_a_cluster

@@ -29,7 +29,8 @@ class Keda:
         self.errors: list[str] = []
         self._deployment = deployment
         self._most = most
-        self._channel = grpc.insecure_channel(f"{release.host}:8080")
+        release.trust()
+        self._channel = grpc.secure_channel(f"{release.host}:8080", grpc.ssl_channel_credentials())
         self._scaler = services.ExternalScalerStub(self._channel)
         self._object = messages.ScaledObjectRef(name=deployment, namespace=release.namespace, scalerMetadata=metadata)
         self._ending = threading.Event()

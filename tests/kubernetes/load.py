@@ -45,7 +45,7 @@ def result_of(number: int) -> list[int]:
 def scheduler(release: Release) -> dict[str, Any]:
     """Returns the options that clients and workers have in common."""
     return {
-        "host_address": f"http://{release.host}:8080", "taskhub": TASK_HUB,
+        "host_address": release.endpoint, "secure_channel": not release.open, "taskhub": TASK_HUB,
         "token_credential": release.credential(),
         "channel_options": GrpcChannelOptions(retry_policy=GrpcRetryPolicyOptions()),
     }

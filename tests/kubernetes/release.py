@@ -5,22 +5,31 @@ from __future__ import annotations
 import base64
 import json
 import os
+from pathlib import Path
 from typing import Any
 
+import grpc
 from azure.identity import ManagedIdentityCredential
 
 from commands import CHANGE_WITHIN_S, kubectl, read
 from support.waiting import eventually
 
+# gRPC reads GRPC_DEFAULT_SSL_ROOTS_FILE_PATH only once, but a process of the tests connects to releases with different CAs.
+AUTHORITIES: dict[str, bytes] = {}
+secure_channel = grpc.secure_channel
+grpc.secure_channel = lambda target, _, *arguments, **options: secure_channel(
+    target, grpc.ssl_channel_credentials(AUTHORITIES[target.rpartition(":")[0]]), *arguments, **options)
+
 
 class Release:
-    """A release of the chart. Its pods are `NAME-0` and so on. If it is `open`, programs need no credential."""
+    """A release of the chart. Its pods are `NAME-0` and so on. If it is `open`, programs need no credential or TLS."""
 
     def __init__(self, name: str, namespace: str, *, open: bool = False) -> None:
         self.name = name
         self.namespace = namespace
         self.open = open
         self.host = f"{name}.{namespace}.svc.cluster.local"
+        self.endpoint = f"{'http' if open else 'https'}://{self.host}:8080"
 
     def pods(self) -> dict[str, dict[str, Any]]:
         """Returns the pods of the nodes by name."""
@@ -53,14 +62,22 @@ class Release:
                 f"--timeout={CHANGE_WITHIN_S}s", within=CHANGE_WITHIN_S)
         self.longhaul("cluster", "wait", f"--timeout={CHANGE_WITHIN_S}s")
 
-    def admin_key(self) -> str:
-        data = read("secret", f"{self.name}-credentials")["data"]
-        return base64.b64decode(data["admin.key"]).decode().strip()
+    def secret(self, entry: str) -> str:
+        """Returns an entry of the Secret with the credentials."""
+        return base64.b64decode(read("secret", f"{self.name}-credentials")["data"][entry]).decode().strip()
+
+    def trust(self) -> str:
+        """Makes gRPC channels of this process trust the release's CA. Returns a file with its certificate."""
+        AUTHORITIES[self.host] = self.secret("ca.crt").encode()
+        file = Path(os.environ["KUBECONFIG"]).with_name(f"{self.host}.crt")
+        file.write_bytes(AUTHORITIES[self.host])
+        return str(file)
 
     def credential(self) -> ManagedIdentityCredential | None:
         """Returns the credential of programs that are written for Azure's scheduler, set up as the notes of the chart say."""
         if self.open:
             return None
-        os.environ["IDENTITY_ENDPOINT"] = f"http://{self.host}:8080/identity/token"
-        os.environ["IDENTITY_HEADER"] = self.admin_key()
-        return ManagedIdentityCredential()
+        os.environ["IDENTITY_ENDPOINT"] = f"{self.endpoint}/identity/token"
+        os.environ["IDENTITY_HEADER"] = self.secret("admin.key")
+        os.environ["REQUESTS_CA_BUNDLE"] = self.trust()
+        return ManagedIdentityCredential(connection_verify=os.environ["REQUESTS_CA_BUNDLE"])

@@ -27,6 +27,10 @@ spec:
                     properties:
                       port: { type: string }
                       interval: { type: string, pattern: "^[0-9]+(ms|s|m|h)$" }
+                      authorization:
+                        type: object
+                        properties:
+                          credentials: { type: object, required: [key], properties: { name: { type: string }, key: { type: string } } }
                       relabelings:
                         type: array
                         items: { type: object, properties: { targetLabel: { type: string }, replacement: { type: string } } }
@@ -177,3 +181,29 @@ spec:
                     properties:
                       type: { type: string }
                       metadata: { type: object, additionalProperties: { type: string } }
+                      authenticationRef: { type: object, required: [name], properties: { name: { type: string } } }
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: triggerauthentications.keda.sh }
+spec:
+  group: keda.sh
+  names: { kind: TriggerAuthentication, plural: triggerauthentications }
+  scope: Namespaced
+  versions:
+    - name: v1alpha1
+      served: true
+      storage: true
+      schema:
+        openAPIV3Schema:
+          type: object
+          properties:
+            spec:
+              type: object
+              properties:
+                secretTargetRef:
+                  type: array
+                  items:
+                    type: object
+                    required: [parameter, name, key]
+                    properties: { parameter: { type: string }, name: { type: string }, key: { type: string } }

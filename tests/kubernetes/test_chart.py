@@ -17,7 +17,7 @@ EXAMPLES = sorted((CHART / "examples").glob("*.yaml"))
 # Values with which each switch of the chart is on at least once, beside those of the examples.
 SWITCHES = {
     "certificates of cert-manager": ["certManager.enabled=true", "certManager.issuerRef.name=nodes"],
-    "routes of the Gateway API": ["gateway.enabled=true", "gateway.parentRefs[0].name=public"],
+    "routes of the Gateway API": ["gateway.enabled=true", "gateway.parentRefs[0].name=public", "tls.mode=optional"],
     "a certificate of a Secret": ["tls.mode=required", "tls.secretName=public", "tls.host=longhaul.example",
                                   "tls.authorityKey=ca.crt", "backup.enabled=true"],
     "a restored backup": ["replicaCount=1", "restore.claimName=backups"],
@@ -31,6 +31,7 @@ REFUSED = {
     "replicaCount=three": "got string, want integer",
     "replicas=3": "additional properties 'replicas' not allowed",
     "tls.mode=on": "value must be one of 'none', 'optional', 'required'",
+    "ingress.enabled=true": "set tls.mode",
     "auth.anonymous=everyone": "value must be one of 'none', 'reader'",
     "config.hubs=orders": "got string, want object",
     "config.hubs.on_code_mismatch=park": "value must be one of 'fail', 'hold'",
@@ -63,7 +64,7 @@ EVERYTHING = {
     "backup": {"enabled": True}, "restore": {"claimName": "backups"}, "networkPolicy": {"enabled": True},
     "certManager": {"enabled": True, "issuerRef": {"name": "nodes"}}, "ingress": {"enabled": True}, "gateway": {"enabled": True},
     "monitoring": {part: {"enabled": True} for part in ("serviceMonitor", "rules", "dashboard")},
-    "queues": {"default": {"payments": {"concurrency": 5}}},
+    "queues": {"default": {"payments": {"concurrency": 5}}}, "tls": {"mode": "optional"},
 }
 
 
@@ -250,6 +251,11 @@ def test_nodes_have_no_settings_for_a_bucket_by_default():
     assert "backup" not in settings_of(render())
 
 
+def test_anonymous_callers_can_use_only_the_host_names_of_the_release(namespace: str):
+    hosts = settings_of(render(auth={"anonymous": "reader"}))["dashboard"]["hosts"]
+    assert {"longhaul.example", f"longhaul.{namespace}.svc"} < set(hosts) and "*" not in hosts
+
+
 def test_the_secret_of_the_bucket_is_a_file_that_follows_changes():
     options = {"endpoint": "http://store:8333", "allow_http": True, "pool_max_idle_per_host": 1000000}
     objects = render(backup={"enabled": True, "url": BUCKET, "existingSecret": "bucket", "options": options, "keepFor": "14days",
@@ -281,7 +287,8 @@ def test_nodes_reach_the_bucket_with_the_identity_of_their_account():
     ({"url": BUCKET}, [BUCKET, "--if-new"]),
     ({"url": BUCKET, "at": "2026-12-25 09:14:00 UTC", "cluster": "0123", "force": True, "partitions": 64},
      [BUCKET, "--if-new", "--partitions=64", "--at=2026-12-25 09:14:00 UTC", "--cluster=0123", "--yes"]),
-    ({"claimName": "backups", "path": "monday", "resume": True}, ["/backups/monday", "--if-new", "--resume"]),
+    ({"claimName": "backups", "path": "monday", "resume": True, "enableKeys": True},
+     ["/backups/monday", "--if-new", "--resume", "--enable-keys"]),
 ])
 def test_a_new_cluster_is_restored_from_a_bucket_or_a_claim(restore: dict[str, Any], arguments: list[str]):
     pod = node_pod(render(restore=restore))["spec"]

@@ -12,9 +12,11 @@ import re
 import ssl
 import subprocess
 import sys
+import urllib.error
 import urllib.request
 from pathlib import Path
 
+import grpc
 import pytest
 from durabletask.azuremanaged.client import DurableTaskSchedulerClient
 
@@ -34,7 +36,7 @@ def release(namespace: str) -> Release:
     return Release("longhaul", namespace)
 
 
-def test_the_notes_of_the_chart_lead_to_a_running_program(release: Release):
+def test_the_notes_of_the_chart_lead_to_a_running_program(release: Release, tmp_path: Path):
     notes = run("helm", "get", "notes", release.name)
 
     def found(pattern: str) -> str:
@@ -47,12 +49,16 @@ def test_the_notes_of_the_chart_lead_to_a_running_program(release: Release):
     key = run("bash", "-c", found("(kubectl .* key create .*)").replace("NAME", "notes")).strip()
     connection = dict(part.split("=") for part in found("(Endpoint=.*)").split(";"))
     assert connection["Authentication"] == "ManagedIdentity"
-    run_program(connection["Endpoint"], connection["TaskHub"], found("IDENTITY_ENDPOINT=(.*)"), key)
+    authority = tmp_path / "ca.crt"
+    authority.write_text(run("bash", "-c", found("(kubectl .*ca.crt.*)")))
+    run_program(connection["Endpoint"], connection["TaskHub"], found("IDENTITY_ENDPOINT=(.*)"), key, str(authority))
 
 
-def run_program(endpoint: str, hub: str, identity_endpoint: str, key: str) -> None:
+def run_program(endpoint: str, hub: str, identity_endpoint: str, key: str, authority: str) -> None:
     """Runs a program that signs in with a key, and checks the result of its orchestration."""
-    environment = {"ENDPOINT": endpoint, "TASKHUB": hub, "IDENTITY_ENDPOINT": identity_endpoint, "IDENTITY_HEADER": key}
+    environment = {"ENDPOINT": endpoint, "TASKHUB": hub, "IDENTITY_ENDPOINT": identity_endpoint, "IDENTITY_HEADER": key,
+                   "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": authority, "REQUESTS_CA_BUNDLE": authority,
+                   "AZURE_TOKEN_CREDENTIALS": "ManagedIdentityCredential"}
     program = subprocess.run([sys.executable, str(PROGRAM)], env={**os.environ, **environment}, capture_output=True,
                              text=True, timeout=COMMAND_WITHIN_S)
     assert program.stdout == '"Hello Ada!"\n', program.stderr
@@ -73,12 +79,30 @@ def test_a_key_is_stored_for_a_program(release: Release):
 
 
 def test_clients_trust_the_authority_of_the_nodes(release: Release):
-    authority = base64.b64decode(read("secret", f"{release.name}-credentials")["data"]["ca.crt"]).decode()
-    trust = ssl.create_default_context(cadata=authority)
+    trust = ssl.create_default_context(cadata=release.secret("ca.crt"))
     trust.verify_flags |= ssl.VERIFY_X509_STRICT
     for port in 8080, 8082:
         with urllib.request.urlopen(f"https://{release.host}:{port}/readyz", context=trust, timeout=COMMAND_WITHIN_S) as response:
             assert response.status == 200
+
+
+def test_a_client_without_tls_is_told_to_use_it(release: Release):
+    with DurableTaskSchedulerClient(host_address=f"http://{release.host}:8080", taskhub="default", token_credential=None,
+                                    secure_channel=False) as client, pytest.raises(grpc.RpcError, match="https://"):
+        client.get_orchestration_state("any")
+
+
+def test_metrics_need_the_key_that_the_service_monitor_names(release: Release):
+    monitor = run("helm", "template", release.name, str(CHART), "--set=monitoring.serviceMonitor.enabled=true",
+                  "--show-only=templates/monitoring.yaml")
+    name, entry = re.search(r"credentials: { name: (\S+), key: (\S+) }", monitor).groups()
+    key = base64.b64decode(read("secret", name)["data"][entry]).decode().strip()
+    url = f"http://{release.pods()[f'{release.name}-1']['status']['podIP']}:9090/metrics"
+    with pytest.raises(urllib.error.HTTPError, match="401"):
+        urllib.request.urlopen(url, timeout=COMMAND_WITHIN_S)
+    with urllib.request.urlopen(urllib.request.Request(url, headers={"Authorization": f"Bearer {key}"}),
+                                timeout=COMMAND_WITHIN_S) as response:
+        assert b"longhaul_" in response.read()
 
 
 def test_task_queues_follow_the_values(release: Release):
@@ -126,7 +150,7 @@ def test_a_backup_becomes_a_new_cluster(release: Release):
             assert ended(client, "reinstall-") == before
     # The key that the program got from the original cluster.
     key = base64.b64decode(read("secret", "shop")["data"]["key"]).decode().strip()
-    run_program(f"http://{restored.host}:8080", "default", f"http://{restored.host}:8080/identity/token", key)
+    run_program(restored.endpoint, "default", f"{restored.endpoint}/identity/token", key, restored.trust())
     with Load(release, "original"), DurableTaskSchedulerClient(**scheduler(release)) as client:
         completes(client, waiting, result_of(7))
 
@@ -141,17 +165,20 @@ def test_workers_are_scaled_by_their_work(release: Release):
     key = {"secretKeyRef": {"name": f"{release.name}-credentials", "key": "admin.key"}}
     image = release.pods()[f"{release.name}-0"]["spec"]["containers"][0]["image"]
     worker = {
-        "name": "worker", "image": image, "env": [{"name": "LONGHAUL_KEY", "valueFrom": key}],
-        "args": ["bench", "run", "hello5", "--worker-only", "--threads=1", f"--endpoint=http://{release.name}:8080"],
+        "name": "worker", "image": image,
+        "env": [{"name": "LONGHAUL_KEY", "valueFrom": key}, {"name": "LONGHAUL_CA", "value": "/credentials/ca.crt"}],
+        "volumeMounts": [{"name": "credentials", "mountPath": "/credentials"}],
+        "args": ["bench", "run", "hello5", "--worker-only", "--threads=1", f"--endpoint=https://{release.name}:8080"],
     }
+    volume = {"name": "credentials", "secret": {"secretName": f"{release.name}-credentials"}}
     apply({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": workers},
         "spec": {
             "replicas": 0, "selector": {"matchLabels": {"app": workers}},
-            "template": {"metadata": {"labels": {"app": workers}}, "spec": {"containers": [worker]}},
+            "template": {"metadata": {"labels": {"app": workers}}, "spec": {"containers": [worker], "volumes": [volume]}},
         },
     })
-    metadata = {"taskhubName": "default", "maxConcurrentWorkItemsCount": "10", "keyFromEnv": release.admin_key()}
+    metadata = {"taskhubName": "default", "maxConcurrentWorkItemsCount": "10", "keyFromEnv": release.secret("admin.key")}
     with Keda(release, workers, most, metadata) as keda:
         def works_until_all_workers_run() -> bool:
             result = release.longhaul("bench", "run", "hello5", "--no-worker", "--orchestrations=500",

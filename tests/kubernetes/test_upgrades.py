@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import urllib.request
 from typing import Any
 
 import pytest
@@ -39,7 +40,13 @@ def as_released(stateful_set: dict[str, Any], version: str) -> dict[str, Any]:
     annotations = template["metadata"]["annotations"]
     assert f'compatible_with = "{minor(version)}"' in annotations["longhaul/config"]
     annotations["longhaul/config"] = annotations["longhaul/config"].replace(f'compatible_with = "{minor(version)}"', "")
+    annotations["longhaul/config"] = annotations["longhaul/config"].replace("anonymous_metrics = false", "")
     return changed
+
+
+def status_of(url: str) -> int:
+    with urllib.request.urlopen(url, timeout=CHANGE_WITHIN_S) as response:
+        return response.status
 
 
 # This test is slow, and the Python scenarios upgrade the clusters of all releases.
@@ -47,7 +54,7 @@ def as_released(stateful_set: dict[str, Any], version: str) -> dict[str, Any]:
 def test_an_upgrade_and_the_way_back_interrupt_no_orchestration(namespace: str, version: str):
     release = Release(f"longhaul-{version.replace('.', '')}", namespace, open=True)
     # As for installations without Helm.
-    objects = parse(run("helm", "template", release.name, str(CHART), "--skip-tests", "--set=auth.anonymous=admin",
+    objects = parse(run("helm", "template", release.name, str(CHART), "--skip-tests", "--set=auth.anonymous=admin,tls.mode=optional",
                         f"--set-string=config.node.compatible_with={minor(version)}"))
     current, = (it for it in objects if it["kind"] == "StatefulSet")
     released = as_released(current, version)
@@ -79,9 +86,18 @@ def test_a_release_of_an_earlier_chart_is_upgraded_with_its_values_and_rolled_ba
 
     kept = (True, {"payments": {"concurrency": 5}})
     assert state() == (image, *kept)
-    run("helm", "upgrade", release.name, str(CHART), "--reuse-values", "--wait",
-        f"--set-string=config.node.compatible_with={minor(version)}", within=CHANGE_WITHIN_S)
+    notes = run("helm", "upgrade", release.name, str(CHART), "--reset-then-reuse-values", "--wait",
+                f"--set-string=config.node.compatible_with={minor(version)}", within=CHANGE_WITHIN_S)
     assert state() == (f"longhaul:{VERSION}", *kept)
+    # Clients without TLS and scrapers without a key keep their access, also after further upgrades, until the advice is followed.
+    advice = ["tls.mode=required", "auth.anonymousMetrics=false"]
+    assert all(it in notes for it in advice), notes
+    address = release.pods()[f"{release.name}-0"]["status"]["podIP"]
+    for path in "9090/metrics", "8082/":
+        assert status_of(f"http://{address}:{path}") == 200
+    preview = ["helm", "upgrade", release.name, str(CHART), "--reset-then-reuse-values", "--dry-run=server"]
+    assert [it in run(*preview).partition("NOTES:")[2] for it in advice] == [True, True]
+    assert [it in run(*preview, "--set", ",".join(advice)).partition("NOTES:")[2] for it in advice] == [False, False]
     run("helm", "rollback", release.name, "--wait", within=CHANGE_WITHIN_S)
     assert state() == (image, *kept)
 

@@ -89,7 +89,7 @@ def longhaul(*arguments: str) -> str:
 
 def form_cluster(hubs: list[str]) -> list[Node]:
     """Writes the configuration of all nodes, and returns them. They are not running yet."""
-    longhaul("cluster", "init", *(f"{name}={host}" for name, host in NODES.items()))
+    longhaul("cluster", "init", "--no-client-tls", *(f"{name}={host}" for name, host in NODES.items()))
     return [Node(name, hubs) for name in NODES]
 
 

@@ -47,7 +47,7 @@ impl FileTree {
         self.insert(path, mode, ROOT, Content::File(content.into()));
     }
 
-    /// Adds a directory that belongs to the user and group `owner`.
+    /// Adds a directory that belongs to the user `owner`. Like everything else, it belongs to the group of root.
     pub(crate) fn directory(&mut self, path: &str, mode: u32, owner: u32) {
         self.insert(path, mode, owner, Content::Directory);
     }
@@ -90,7 +90,7 @@ impl FileTree {
             let mut header = Header::new_gnu();
             header.set_mode(entry.mode);
             header.set_uid(entry.owner.into());
-            header.set_gid(entry.owner.into());
+            header.set_gid(ROOT.into());
             header.set_mtime(0);
             header.set_size(0);
             let path = format!("{prefix}{path}");

@@ -251,7 +251,8 @@ fn findings(
             ..finding(
                 *severity,
                 *kind,
-                problem.what_parts.clone(),
+                // Operators see health, but no error messages of applications.
+                problem.what_parts.without_quotes(),
                 problem.advice_parts.clone(),
             )
         };

@@ -168,8 +168,8 @@ const OBSERVE: Rule = Needs::cluster(&[Right::Observe]).audited(IfRefused);
 const ADD_EVENTS: Rule = Needs::hub(&[Right::Start, Right::Manage])
     .by_content()
     .audited(IfItChanges);
-/// The settings and numbers of task queues.
-const QUEUES: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRefused);
+/// Explanations and settings. Callers who cannot read the task hub get them without payloads and error messages.
+const DIAGNOSE: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRefused);
 /// Numbers without payloads.
 const NUMBERS: Rule = Needs::hub(&[Right::Read, Right::Work])
     .or_cluster(Right::Observe)

@@ -142,6 +142,9 @@ pub struct KeyRecord {
     /// When it expires, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<u64>,
+    /// Whether it comes from a backup that may be older than its revocation.
+    #[serde(skip)]
+    pub disabled: bool,
 }
 
 impl KeyRecord {
@@ -195,6 +198,7 @@ impl NewKey {
             hubs,
             created,
             expires,
+            disabled: false,
         }
     }
 }

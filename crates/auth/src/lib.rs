@@ -23,6 +23,7 @@ mod lifetime;
 mod matrix;
 mod permissions;
 mod policy;
+mod portable;
 mod revocations;
 mod rights;
 mod signatures;
@@ -47,6 +48,7 @@ pub use lifetime::{Credential, Derived, Ended, NotRenewable, Proof};
 pub use matrix::{matrix, reference_page};
 pub use permissions::{HubRights, JOBS_HUB, Permissions, is_internal_hub};
 pub use policy::Policy;
+pub use portable::{Predecessor, TokenSigner};
 pub use revocations::{
     Principal, REVOCATIONS_MAX, Revocation, Revocations, RevocationsFull, Revoke, RevokeKind,
 };

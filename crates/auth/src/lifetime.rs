@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Caller, CredentialKind, Identity, Policy, claims};
 
 /// How long an access token counts.
-const ACCESS_SECONDS: u64 = 3600;
+pub(crate) const ACCESS_SECONDS: u64 = 3600;
 
 /// How long a session of the dashboard lasts.
 pub(crate) const SESSION_SECONDS: u64 = 8 * 3600;
@@ -106,7 +106,15 @@ impl Policy {
         let identity = &credential.identity;
         let revoked = || Ended(format!("{identity} was revoked"));
         let key_expires = match identity {
-            Identity::Key { id, .. } => self.keys.get(id).ok_or_else(revoked)?.expires,
+            Identity::Key { id, .. } => match self.keys.get(id).ok_or_else(revoked)? {
+                key if key.disabled => {
+                    return Err(Ended(format!(
+                        "{identity} is disabled, because it was restored from a backup; an administrator can enable it with \
+                         `longhaul key enable`"
+                    )));
+                }
+                key => key.expires,
+            },
             Identity::AdminKey { id } if self.admin_key.as_ref() != Some(id) => {
                 return Err(revoked());
             }

@@ -25,7 +25,11 @@ impl Directory {
         let path = self.0.join(name);
         let run = move || {
             work(&path).map_err(|error| BucketError {
-                message: format!("{}: {error}", path.display()),
+                message: format!(
+                    "{}: {}",
+                    path.display(),
+                    longhaul_process::explain_file_error(&path, &error)
+                ),
                 is_forbidden: error.kind() == io::ErrorKind::PermissionDenied,
             })
         };

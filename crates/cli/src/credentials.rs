@@ -2,6 +2,7 @@
 //!
 //! Neither can be typed as an argument, because other users of the machine see the arguments of all processes.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -9,6 +10,7 @@ use clap::Args;
 use longhaul_client::Endpoint;
 
 use crate::exit_code::Failure;
+use crate::local_node::LocalNode;
 use crate::text_file;
 
 /// The variable with a key or token.
@@ -17,6 +19,8 @@ const KEY: &str = "LONGHAUL_KEY";
 const KEY_FILE: &str = "LONGHAUL_KEY_FILE";
 /// The variable with the path of a PEM file with the authorities to trust.
 const AUTHORITIES: &str = "LONGHAUL_CA";
+/// The variable that lets credentials go to other machines without TLS, if it is `true` or `1`.
+const ALLOW_PLAINTEXT: &str = "LONGHAUL_ALLOW_PLAINTEXT";
 /// The variable with the key that programs of Azure's SDKs use here. It belongs to another server if it is none of ours.
 const IDENTITY_HEADER: &str = "IDENTITY_HEADER";
 
@@ -31,12 +35,29 @@ pub struct SignInArgs {
     /// PEM file of CA certificates to trust [default: from the context, $LONGHAUL_CA or the system trust store]
     #[arg(long, value_name = "FILE", help_heading = crate::COMMON_OPTIONS)]
     ca: Option<PathBuf>,
+
+    /// Send the API key or token to another machine without TLS, as in a service mesh [default: $LONGHAUL_ALLOW_PLAINTEXT]
+    #[arg(long, help_heading = crate::COMMON_OPTIONS)]
+    allow_plaintext: bool,
 }
 
 impl SignInArgs {
     /// Adds the credential and the authorities to an endpoint, which may have those of a context already.
     pub fn apply(&self, endpoint: Endpoint) -> Result<Endpoint, Failure> {
-        self.apply_with(endpoint, |name| std::env::var(name).ok())
+        let endpoint = self.apply_with(endpoint, |name| std::env::var(name).ok())?;
+        let is_allowed = self.allow_plaintext
+            || std::env::var(ALLOW_PLAINTEXT).is_ok_and(|it| it == "true" || it == "1");
+        if endpoint.credential().is_some() && !is_allowed && is_exposed(endpoint.url()) {
+            return Err(Failure::mistyped(format!(
+                "your credential would reach {} unencrypted; use https://, or if the network encrypts connections, add \
+                 --allow-plaintext or set {ALLOW_PLAINTEXT}=true",
+                endpoint.url()
+            )));
+        }
+        Ok(match LocalNode::find() {
+            Some(node) => node.complete(endpoint),
+            None => endpoint,
+        })
     }
 
     fn apply_with(
@@ -70,6 +91,17 @@ impl SignInArgs {
             None => Ok(endpoint),
         }
     }
+}
+
+/// Returns whether a URL leads to another machine without TLS.
+fn is_exposed(url: &str) -> bool {
+    let url = url.parse::<http::Uri>().unwrap_or_default();
+    let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
+    let is_local = host.eq_ignore_ascii_case("localhost")
+        || host
+            .parse::<IpAddr>()
+            .is_ok_and(|it| it.is_loopback() || it.is_unspecified());
+    url.scheme_str() == Some("http") && !is_local
 }
 
 /// Returns the key or token in a file.
@@ -113,6 +145,25 @@ pub(crate) fn authorities_in(file: &Path) -> Result<Vec<u8>, Failure> {
 mod tests {
     use super::*;
 
+    #[test]
+    fn only_plain_urls_of_other_machines_expose_a_credential() {
+        for url in [
+            "http://localhost:8080",
+            "http://127.0.0.2:1",
+            "http://[::1]:1",
+            "https://10.0.0.1:8080",
+        ] {
+            assert!(!is_exposed(url), "{url}");
+        }
+        for url in [
+            "http://10.0.0.1:8080",
+            "http://longhaul:8080",
+            "http://localhost.example",
+        ] {
+            assert!(is_exposed(url), "{url}");
+        }
+    }
+
     fn applied(args: &SignInArgs, of_context: Option<&str>, variables: &[(&str, &str)]) -> String {
         let endpoint: Endpoint = "https://a:1".parse().expect("valid");
         let endpoint = match of_context {
@@ -134,7 +185,7 @@ mod tests {
         std::fs::write(&file, "typed\n").expect("written");
         let typed = SignInArgs {
             key_file: Some(file.clone()),
-            ca: None,
+            ..SignInArgs::default()
         };
         let untyped = SignInArgs::default();
         let path = file.to_str().expect("text");

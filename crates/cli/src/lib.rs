@@ -19,6 +19,7 @@ pub mod exit_code;
 #[cfg(test)]
 mod golden;
 pub mod kubernetes;
+pub mod local_node;
 pub mod manage;
 pub mod operate;
 mod output;

@@ -6,6 +6,7 @@ use longhaul_client::Endpoint;
 use crate::contexts::{Context, Contexts};
 use crate::credentials::SignInArgs;
 use crate::exit_code::Failure;
+use crate::local_node::LocalNode;
 use crate::output::Output;
 
 /// Help heading of the options that client commands share. The binary describes them only in its top-level help.
@@ -81,7 +82,10 @@ impl Server {
             return contexts.named(name).and_then(Context::endpoint);
         }
         let others = OTHERS_VARIABLES.into_iter().find_map(named_by);
-        others.unwrap_or_else(|| Ok(DEFAULT_ENDPOINT.parse().expect("a URL")))
+        let local = || LocalNode::find()?.endpoint.parse().ok();
+        others.unwrap_or_else(|| {
+            Ok(local().unwrap_or_else(|| DEFAULT_ENDPOINT.parse().expect("a URL")))
+        })
     }
 }
 

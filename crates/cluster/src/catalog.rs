@@ -13,7 +13,7 @@ mod splits;
 #[cfg(test)]
 mod tests;
 
-use longhaul_auth::{KeyId, KeyRecord, Revoke, RevokeKind};
+use longhaul_auth::{KeyId, KeyRecord, Predecessor, Revoke, TokenSigner};
 use longhaul_limiter::Change;
 use longhaul_types::{
     Feature, FeatureLevel, HubId, HubName, NodeId, PartitionCount, PartitionId, PartitionMap,
@@ -136,6 +136,8 @@ pub enum Command {
     RaiseProtocol(u32),
     /// Locks a principal out, lets it in again, or ends one of its sessions. Needs version 6 in [`Catalog::protocol`].
     Revoke(Revoke),
+    /// Accepts the access tokens of the cluster that this one is a copy of. Needs [`Feature::PortableTokens`].
+    AddPredecessor(Predecessor),
     /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
     SetHub(HubName, HubSetting),
     /// Records the retention settings of a node, or without a node those of the cluster that this one is a copy of. Needs
@@ -348,6 +350,10 @@ impl Catalog {
                 .change_queues(&hub, base, change)
                 .map(|()| Reply::Done),
             Command::PutKey(key) => self.keys.put(key).map(|()| Reply::Done),
+            Command::AddPredecessor(predecessor) => {
+                self.keys.add_predecessor(predecessor);
+                Ok(Reply::Done)
+            }
             Command::RemoveKey(id) => {
                 self.keys.remove(&id);
                 Ok(Reply::Done)
@@ -375,20 +381,17 @@ impl Catalog {
     #[must_use]
     pub fn keys_and_settings(&self) -> Vec<Command> {
         let protocol = (self.protocol > 0).then_some(Command::RaiseProtocol(self.protocol));
-        let keys = self.keys.all().values().cloned().map(Command::PutKey);
-        let revocations = self.keys.revocations().0.iter();
-        let lock_outs = revocations.filter_map(|(principal, revocation)| {
-            Some(Command::Revoke(Revoke {
-                principal: principal.clone(),
-                at: revocation.locked_out_at?,
-                kind: RevokeKind::LockOut,
-            }))
+        let signer = self.level().has(Feature::PortableTokens).then(|| {
+            Command::AddPredecessor(TokenSigner::new(&self.spec.token_key).as_predecessor())
         });
         let settings = self.hubs.list().flat_map(|hub| {
             let changes = hub.settings.changes();
             changes.map(|setting| Command::SetHub(hub.name.clone(), setting))
         });
-        let commands = protocol.into_iter().chain(keys).chain(lock_outs);
+        let commands = protocol
+            .into_iter()
+            .chain(self.keys.commands())
+            .chain(signer);
         let queues = self.hubs.list().filter(|hub| !hub.queues.is_empty());
         let queues = queues.map(|hub| Command::ChangeQueues {
             hub: hub.name.clone(),

@@ -8,7 +8,10 @@ use longhaul_wal::{Files, RealFiles};
 
 /// A file operation that failed.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {action} {path}: {source}")]
+#[error(
+    "cannot {action} {path}: {}",
+    longhaul_process::explain_file_error(path, source)
+)]
 pub struct FileError {
     /// The failed operation, as a verb.
     pub action: &'static str,

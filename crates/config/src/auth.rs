@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use longhaul_auth::{Grant, Role};
+use longhaul_auth::{Grant, Right, Role};
 use serde::{Deserialize, Serialize};
 
 use super::Auth;
@@ -53,8 +53,6 @@ fn is_unprotected(url: &str) -> bool {
 /// Rights of callers without a credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Anonymous {
-    /// Everything, if only this machine reaches the node. Otherwise the node does not start.
-    Auto,
     /// Nothing.
     Nothing,
     /// Those of this role, in all task hubs.
@@ -62,6 +60,18 @@ pub enum Anonymous {
 }
 
 impl Anonymous {
+    /// Returns whether everyone may do everything, so that credentials make no difference.
+    #[must_use]
+    pub fn is_open(self) -> bool {
+        self == Self::As(Role::Admin)
+    }
+
+    /// Returns whether everyone may read the metrics.
+    #[must_use]
+    pub fn observes(self) -> bool {
+        matches!(self, Self::As(role) if role.rights().has(Right::Observe))
+    }
+
     /// Parses the value of a flag.
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::from_text(text).ok_or_else(|| format!("it is not {}", Self::EXPECTED))
@@ -69,12 +79,11 @@ impl Anonymous {
 }
 
 impl Value for Anonymous {
-    const EXPECTED: &'static str =
-        "auto, none, reader, worker, client, contributor, maintainer, operator or admin";
+    const EXPECTED: &'static str = "none to require authentication, admin to give everyone full access, or one of the roles reader, worker, client, contributor, \
+         maintainer and operator";
 
     fn from_text(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {
-            "auto" => Some(Self::Auto),
             "none" => Some(Self::Nothing),
             role => role.parse().ok().map(Self::As),
         }
@@ -82,7 +91,6 @@ impl Value for Anonymous {
 
     fn to_toml(&self) -> String {
         quoted(match self {
-            Self::Auto => "auto",
             Self::Nothing => "none",
             Self::As(role) => role.name(),
         })
@@ -197,24 +205,6 @@ impl Value for Audit {
     }
 }
 
-/// The certificate for TLS with clients.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ClientTls {
-    /// PEM file with the certificate and any intermediate ones.
-    pub certificate: PathBuf,
-    /// PEM file with its private key.
-    pub key: PathBuf,
-    /// Whether connections without TLS are accepted on the same ports.
-    #[serde(default)]
-    pub plaintext: bool,
-}
-
-impl Table for ClientTls {
-    const EXPECTED: &'static str =
-        "off, or a table as { certificate = \"…\", key = \"…\" }, with plaintext = true if needed";
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,11 +234,6 @@ mod tests {
         let sign_in =
             OptionalTable::<SignIn>::from_text("{ issuer = \"corp\", client_id = \"a\" }");
         reread(&sign_in.expect("valid"));
-        let tls = OptionalTable::<ClientTls>::from_text("{ certificate = \"a\", key = \"b\" }");
-        let tls = tls.expect("valid");
-        assert!(!tls.0.as_ref().expect("on").plaintext);
-        reread(&tls);
-        reread(&OptionalTable::<ClientTls>(None));
     }
 
     #[test]
@@ -261,16 +246,12 @@ mod tests {
             Grants::from_text("[{ role = \"root\", issuer = \"a\" }]"),
             None
         );
-        assert_eq!(
-            OptionalTable::<ClientTls>::from_text("{ certificate = \"a\" }"),
-            None
-        );
         assert_eq!(Issuers::from_text("{ a = { issuer = \"b\" } }"), None);
     }
 
     #[test]
     fn roles_are_known_by_name() {
-        for text in ["auto", "none", "reader", "admin"] {
+        for text in ["none", "reader", "admin"] {
             let read = Anonymous::from_text(&text.to_uppercase()).expect("valid");
             assert_eq!(read.to_toml(), quoted(text));
         }

@@ -9,6 +9,11 @@ use super::value::{Value, quoted};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostNames(pub Vec<String>);
 
+/// Returns whether a text is a host name, or `*` for any.
+fn is_host(name: &str) -> bool {
+    name == "*" || is_label(name)
+}
+
 impl Value for HostNames {
     const EXPECTED: &'static str = "a list of host names, without ports";
 
@@ -16,7 +21,7 @@ impl Value for HostNames {
     fn from_text(text: &str) -> Option<Self> {
         let names = text.split(',').map(str::trim);
         let names = names.filter(|name| !name.is_empty());
-        let names = names.map(|name| is_label(name).then(|| name.to_owned()));
+        let names = names.map(|name| is_host(name).then(|| name.to_owned()));
         names.collect::<Option<_>>().map(Self)
     }
 
@@ -24,7 +29,7 @@ impl Value for HostNames {
         let names = value.as_array()?.iter();
         let names = names.map(|name| {
             let name = name.as_ref().as_str()?;
-            is_label(name).then(|| name.to_owned())
+            is_host(name).then(|| name.to_owned())
         });
         names.collect::<Option<_>>().map(Self)
     }
@@ -41,6 +46,18 @@ pub struct TraceUrl(pub Option<String>);
 
 /// Placeholder for the trace id.
 const TRACE_ID: &str = "{traceId}";
+
+impl TraceUrl {
+    /// Keeps only the scheme and the host, because a viewer's password or token can be anywhere else.
+    pub(super) fn hide_secrets(&mut self) {
+        let url = self
+            .0
+            .take()
+            .and_then(|it| it.replace(TRACE_ID, "0").parse::<http::Uri>().ok());
+        self.0 =
+            url.and_then(|it| Some(format!("{}://{}/***/{TRACE_ID}", it.scheme()?, it.host()?)));
+    }
+}
 
 impl Value for TraceUrl {
     const EXPECTED: &'static str = "a URL containing {traceId}, such as http://localhost:16686/trace/{traceId}, or an empty string";

@@ -52,14 +52,15 @@ pub(super) fn file(config: &Config, comment: impl Fn(&Key) -> String) -> String 
     file
 }
 
-/// Returns a file with the values that differ from the defaults of `longhaul server`.
-pub fn changes(config: &Config) -> String {
+/// Returns a file with the values that differ from the defaults of `longhaul server`, and those of the keys `also`.
+pub fn changes(config: &Config, also: &[&str]) -> String {
     let defaults = Config::server();
     let mut file = String::new();
     for section in SECTIONS {
         let changed = section.keys.iter().filter_map(|key| {
             let value = (key.toml)(config);
-            (value != (key.toml)(&defaults)).then(|| format!("{} = {value}\n", key.name()))
+            (value != (key.toml)(&defaults) || also.contains(&key.path))
+                .then(|| format!("{} = {value}\n", key.name()))
         });
         let changed: String = changed.collect();
         if !changed.is_empty() {
@@ -189,9 +190,9 @@ Pass the file with `longhaul server --config longhaul.toml`. Longhaul never load
 [`config/default.toml`](../../config/default.toml) lists every setting with its default. For shorter examples, see
 [`config/dev.toml`](../../config/dev.toml) and [`config/single-node.toml`](../../config/single-node.toml).
 
-By default, `longhaul server` and `longhaul dev` listen on `localhost` (127.0.0.1, and ::1 if IPv6 is available) and give every
-local process full access. Use `--host 0.0.0.0` to accept remote connections. `longhaul server` then requires you to choose how
-callers [authenticate](../operate/security.md).
+By default, `longhaul server` and `longhaul dev` listen on `localhost` (127.0.0.1, and ::1 if IPv6 is available). Use
+`--host 0.0.0.0` to accept remote connections. The container image makes that the default by setting `LONGHAUL_DEFAULT_HOST`.
+`longhaul server` requires [authentication](../operate/security.md), and `longhaul dev` gives every caller full access.
 
 `longhaul dev --ephemeral` stores data in a temporary directory, never syncs it to disk, and deletes it when the node stops.
 

@@ -6,9 +6,11 @@
 //!
 //! Each key has one entry in `settings.rs`, from which everything else about it is derived.
 
+mod access;
 mod address;
 mod auth;
 mod backup;
+mod client_tls;
 mod cluster;
 mod dashboard;
 mod document;
@@ -31,9 +33,11 @@ mod tests;
 
 use longhaul_auth::Role;
 
+pub use access::Restriction;
 pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
-pub use auth::{Anonymous, Audit, ClientTls, Grants, Issuer, Issuers, OptionalFile, SignIn};
+pub use auth::{Anonymous, Audit, Grants, Issuer, Issuers, OptionalFile, SignIn};
 pub use backup::{BucketOptions, OptionalUrl};
+pub use client_tls::{ClientTls, ListenTls, Plaintext};
 pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls, partitions_for};
 pub use dashboard::{HostNames, TraceUrl};
 pub use document::changes;
@@ -58,8 +62,7 @@ pub fn is_ours(variable: &str) -> bool {
 }
 
 impl Config {
-    /// Returns the configuration without passwords, for diagnostics. Only the URL of the collector and the options of the
-    /// bucket can contain one.
+    /// Returns the configuration without passwords, for diagnostics. Only URLs and the options of the bucket can contain one.
     pub fn without_secrets(&self) -> Self {
         let mut config = self.clone();
         config.backup.hide_secrets();
@@ -69,7 +72,14 @@ impl Config {
         {
             *url = format!("{scheme}://***@{host}");
         }
+        config.dashboard.trace_url.hide_secrets();
         config
+    }
+
+    /// Returns whether the node is configured to work with other nodes.
+    #[must_use]
+    pub fn is_clustered(&self) -> bool {
+        !self.cluster.peers.is_empty() || self.listen.peers.as_ref().is_some()
     }
 
     /// Returns the name of this node: `cluster.name`, or else the host name.

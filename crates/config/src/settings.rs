@@ -10,8 +10,8 @@ use longhaul_types::{HubName, OnCodeMismatch, PartitionCount};
 use crate::keys::settings;
 use crate::limit::{at_least, at_most, that_is, within, zero_or_at_least};
 use crate::{
-    Age, Anonymous, Audit, BucketOptions, ByteCount, ClientTls, Grants, HostNames, HubAges,
-    Issuers, Label, ListenAddress, LogFormat, LogLevel, MemorySize, OptionalAddress, OptionalFile,
+    Age, Anonymous, Audit, BucketOptions, ByteCount, Grants, HostNames, HubAges, Issuers, Label,
+    ListenAddress, ListenTls, LogFormat, LogLevel, MemorySize, OptionalAddress, OptionalFile,
     OptionalPlace, OptionalTable, OptionalTls, OptionalUrl, OtlpEndpoint, OtlpProtocol, OwnAge,
     Peer, Release, SignIn, TraceUrl,
 };
@@ -118,10 +118,12 @@ settings! {
         /// Address for connections from other nodes. With `off`, the node uses its address in `cluster.peers`, or runs
         /// alone if it is not listed there.
         peers: OptionalAddress = "off";
-        /// TLS for SDKs, the CLI and the dashboard, or `off`. Use `{ certificate = "…", key = "…" }`. Both PEM files
-        /// are reloaded when they change. Add `plaintext = true` to also accept unencrypted connections on the same
-        /// ports while you migrate clients.
-        tls: OptionalTable<ClientTls> = "off";
+        /// TLS for SDKs, the CLI and the dashboard. With `auto`, a single node generates a certificate if it listens on a network
+        /// address and uses authentication. For your own certificate, use `{ certificate = "…", key = "…" }`; both PEM files
+        /// are reloaded when they change. Add `plaintext = "loopback"` to accept unencrypted connections from this machine, as
+        /// `auto` does, or `plaintext = true` to accept all while you migrate clients. A table without the files uses the generated
+        /// certificate. Use `off` behind a proxy or a service mesh that encrypts for you.
+        tls: ListenTls = "auto";
     }
 
     /// Authentication and role-based access control (RBAC). Key files are reloaded when they change. See
@@ -129,11 +131,17 @@ settings! {
     /// <https://github.com/longhaul/longhaul/blob/main/docs/reference/rights.md>.
     auth: Auth {
         /// Role that every caller has on all task hubs, whether authenticated or not. Use `none` to require
-        /// authentication, or a role such as `reader`. `admin` gives everyone full access. `auto` means `admin` if the
-        /// node is reachable only from this machine; otherwise, the node does not start until you choose a value.
-        anonymous: Anonymous = "auto";
-        /// File containing an API key with all permissions. `longhaul cluster init` creates one.
+        /// authentication, or a role such as `reader`. `admin` gives everyone full access.
+        anonymous: Anonymous = "none";
+        /// Whether anyone can read `/metrics` on the port `listen.metrics`. The metrics contain the names of task hubs, task
+        /// queues and functions.
+        anonymous_metrics: bool = false;
+        /// File containing an API key with all permissions. If unset, the node generates `credentials/admin.key` in its data
+        /// directory, and the nodes of a cluster generate the same key.
         admin_key_file: OptionalFile = "";
+        /// File containing a key that can only read `/metrics` on the port `listen.metrics`. If unset, the node generates
+        /// `credentials/metrics.key` in the same way.
+        metrics_key_file: OptionalFile = "";
         /// TOML file of additional API keys, in the format that `longhaul key create --offline` prints. The file
         /// contains only key hashes.
         keys_file: OptionalFile = "";
@@ -176,10 +184,11 @@ settings! {
     dashboard: Dashboard {
         /// Whether the HTTP API rejects all changes. SDK calls over gRPC are not affected.
         read_only: bool = false;
-        /// Hostnames that browsers use to reach this node, such as `longhaul.example`. To prevent DNS rebinding
-        /// attacks, a port bound to `localhost` accepts only these names, `localhost` and IP addresses. If the list is
-        /// empty, a port that other machines can reach accepts any hostname, and a node behind a proxy accepts changes
-        /// from pages on any host. In an environment variable, separate names with commas.
+        /// Hostnames that browsers and the CLI use to reach this node, such as `longhaul.example`, or `*` for any. A generated
+        /// certificate includes them. To prevent DNS rebinding attacks, the HTTP API accepts only these names, `localhost` and
+        /// IP addresses, and on a network address also `host.docker.internal` and names without a dot. If the list is empty and
+        /// anonymous callers have no permissions, a network address accepts any hostname. With an empty list, a node behind a proxy
+        /// also accepts changes from pages on any host. In an environment variable, separate names with commas.
         hosts: HostNames = "";
         /// URL template for links from the dashboard to your trace viewer, such as
         /// `http://localhost:16686/trace/{traceId}`. Leave it empty to hide the links.

@@ -7,7 +7,7 @@ use anyhow::Context;
 use longhaul_types::text;
 
 /// Returns the text of a file.
-pub(crate) fn decoded(path: &Path) -> io::Result<String> {
+pub fn decoded(path: &Path) -> io::Result<String> {
     Ok(text::decode(&std::fs::read(path)?)?)
 }
 

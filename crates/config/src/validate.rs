@@ -4,7 +4,7 @@ use longhaul_auth::CERTIFICATES;
 
 use super::problem::Problem;
 use super::retention::AGE_MAX;
-use super::{Age, Loaded, Origin, Peer, keys};
+use super::{Age, ListenTls, Loaded, Origin, Peer, keys};
 
 /// Returns a message for every violated limit and relation.
 pub(super) fn problems(loaded: &Loaded) -> Vec<Problem> {
@@ -17,6 +17,7 @@ pub(super) fn problems(loaded: &Loaded) -> Vec<Problem> {
     check.peers();
     check.ports();
     check.sign_in();
+    check.client_tls();
     check.problems.into_iter().map(Problem).collect()
 }
 
@@ -185,7 +186,26 @@ impl Check<'_> {
                 &format!(": there is no issuer named {name} in {issuers}"),
             );
         }
-        if auth.authorities.0.is_some() && config.listen.tls.0.is_none() {
+    }
+
+    fn client_tls(&mut self) {
+        let config = &self.loaded.config;
+        let is_generated = config.generated_tls().is_some();
+        if is_generated && config.is_clustered() {
+            let need = match config.listen.tls {
+                ListenTls::Auto => {
+                    " must be set, because this node of a cluster accepts API keys on a network address"
+                }
+                _ => " needs a certificate and a key, because only a single node generates them",
+            };
+            let fix = "set it to { certificate = \"…\", key = \"…\" }, or to \"off\" to accept keys unencrypted, as behind a proxy \
+                       or a service mesh";
+            self.report("listen.tls", &format!("{need}; {fix}"));
+        }
+        if config.auth.authorities.0.is_some()
+            && config.listen.tls.files().is_none()
+            && !is_generated
+        {
             let tls = self.at("listen.tls");
             self.report(
                 "auth.authorities",

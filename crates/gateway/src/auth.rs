@@ -9,12 +9,12 @@
 //!   identity    issues access tokens to the identity libraries of Azure
 //!   sign_in     lets people sign in to the dashboard with an issuer
 //!   accounts    sessions, keys and lock-outs, for the HTTP API
+//!   scrapers    guards the metrics port
 //!   audit       logs who did what; limits: slows down those who guess
 //! ```
 
 mod accounts;
 mod audit;
-mod decision;
 mod gate;
 mod guard;
 mod identity;
@@ -23,8 +23,10 @@ mod limits;
 #[cfg(test)]
 mod measure;
 mod presented;
+mod rejected_workers;
 pub(crate) mod requests;
 mod rules;
+mod scrapers;
 mod sign_in;
 mod streams;
 mod tokens;
@@ -40,9 +42,10 @@ use longhaul_partition::Randomness;
 use crate::tls::ClientTls;
 
 pub use accounts::NodeAccounts;
-pub(crate) use decision::decide;
 pub use gate::Gate;
 pub(crate) use guard::Guard;
+pub use rules::GeneratedKeys;
+pub(crate) use scrapers::Scrapers;
 pub use streams::LongCallCredential;
 
 /// Returns the routes with which programs and people sign in, for the gRPC port and the dashboard's.

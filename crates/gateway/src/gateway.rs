@@ -28,7 +28,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::{HealthReporter, HealthService};
 
-use crate::auth::{self, Gate, Guard};
+use crate::auth::{self, Gate, Guard, Scrapers};
 use crate::certificate_watch::CertificateWatch;
 use crate::grpc::{GrpcServer, OnResponsiveness, Responsiveness, Services, Serving, side_routes};
 use crate::http::{self, About, Formed, Metrics, Pages};
@@ -47,11 +47,9 @@ const LEADERS_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a stopping node checks whether workers have finished.
 const GRACE_POLL: Duration = Duration::from_millis(10);
 
-/// The bound ports and their certificates, before anything is served.
+/// The bound ports, before anything is served.
 pub struct BoundGateway {
     sockets: Bound,
-    tls: Option<ClientTls>,
-    certificates: CertificateWatch,
 }
 
 /// The ports of a node whose probes, metrics and pages are served.
@@ -93,22 +91,21 @@ pub struct GrpcPort {
 }
 
 impl BoundGateway {
-    /// Binds all ports, and reads the certificates. Creates no file.
+    /// Binds all ports, and checks the configured certificates. Creates no file.
     ///
     /// # Errors
     /// A port is taken, or a certificate cannot be used.
     pub async fn bind(config: &Config, plain_grpc: PlainGrpc) -> anyhow::Result<Self> {
-        Ok(Self {
-            sockets: Bound::bind(config, plain_grpc).await?,
-            tls: ClientTls::load(config).context("listen.tls")?,
-            certificates: CertificateWatch::load(config)?,
-        })
+        let sockets = Bound::bind(config, plain_grpc).await?;
+        ClientTls::load(config).context("listen.tls")?;
+        CertificateWatch::load(config)?;
+        Ok(Self { sockets })
     }
 
     /// Serves the HTTP ports from now on. Returns the addresses for the node, too.
     ///
     /// # Errors
-    /// The settings of sign-in cannot be used.
+    /// A certificate or the settings of sign-in cannot be used.
     #[inline(never)]
     pub fn open<'a>(
         self,
@@ -118,15 +115,18 @@ impl BoundGateway {
         page: MetricsPage,
     ) -> BoxFuture<'a, anyhow::Result<(Gateway, Endpoints)>> {
         Box::pin(async move {
-            let Self {
-                sockets,
-                tls,
-                certificates,
-            } = self;
+            let sockets = self.sockets;
+            let tls = ClientTls::load(config).context("listen.tls")?;
+            let certificates = CertificateWatch::load(config)?;
             let ports = sockets.ports();
-            let mut settings = config.auth.clone();
-            settings.anonymous = auth::decide(config, &ports, data)?;
-            let gate = Gate::new(settings, machine.clock.clone()).context("auth")?;
+            if config.auth.anonymous.is_open() && config.serves_network() {
+                tracing::warn!(
+                    grpc = %ports.grpc,
+                    "auth.anonymous is admin: anyone who can reach this node can start, read and change everything"
+                );
+            }
+            let gate = Gate::new(config.auth.clone(), machine.clock.clone()).context("auth")?;
+            let scrapers = Scrapers::new(gate.clone(), config);
             let connecting = Connecting {
                 tls: tls.as_ref().map(ClientTls::described),
                 needs_sign_in: !gate.lets_everyone_work(),
@@ -143,7 +143,8 @@ impl BoundGateway {
                 sign_in: auth::routes(&gate, machine.randomness.clone(), tls.clone()),
                 gate,
             };
-            let Served { grpc, peers, http } = sockets.serve_http(pages.clone(), tls.clone());
+            let Served { grpc, peers, http } =
+                sockets.serve_http(pages.clone(), scrapers, tls.clone());
             // A node has only one address for other nodes.
             let peers = peers.and_then(|it| Some((it.sockets.into_iter().next()?, it.address)));
             let endpoints = Endpoints {

@@ -22,8 +22,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::auth::Gate;
 use crate::auth::requests::{Client, need_tls, require, sign_in};
+use crate::auth::{Gate, Scrapers};
 use crate::tls::ClientTls;
 pub use page::{About, Formed};
 
@@ -75,10 +75,11 @@ pub(crate) fn probes(readiness: Readiness) -> Router {
         .with_state(readiness)
 }
 
-/// Returns the routes of the probes and `/metrics`, for the separate port, which needs no sign-in.
-pub(crate) fn metrics_routes(pages: Pages) -> Router {
+/// Returns the routes of the probes and `/metrics`, for the separate port. Probes need no credential.
+pub(crate) fn metrics_routes(pages: Pages, scrapers: Scrapers) -> Router {
     let metrics = Router::new()
         .route("/metrics", get(metrics))
+        .route_layer(from_fn_with_state(scrapers, Scrapers::require))
         .with_state(pages.clone());
     metrics.merge(probes(pages.readiness))
 }

@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::auth::Scrapers;
 use crate::http::{self, Pages};
 use crate::listen::{ListenError, Listeners, Purpose, Reserved, free_flags};
 use crate::tls::ClientTls;
@@ -165,7 +166,12 @@ impl Bound {
     }
 
     /// Starts the HTTP servers and returns the other sockets.
-    pub(crate) fn serve_http(self, pages: Pages, tls: Option<ClientTls>) -> Served {
+    pub(crate) fn serve_http(
+        self,
+        pages: Pages,
+        scrapers: Scrapers,
+        tls: Option<ClientTls>,
+    ) -> Served {
         let stopped = CancellationToken::new();
         let free = Arc::new(Semaphore::new(Shares::of_process().http as usize));
         let serve = |listeners: Listeners, routes, tls| {
@@ -183,7 +189,7 @@ impl Bound {
             jobs.push(serve(listeners, routes.layer(not_for_grpc.clone()), tls));
         }
         if let Some(listeners) = self.metrics {
-            let routes = http::metrics_routes(pages);
+            let routes = http::metrics_routes(pages, scrapers);
             jobs.push(serve(listeners, routes.layer(not_for_grpc), None));
         }
         Served {

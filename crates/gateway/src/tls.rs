@@ -2,11 +2,12 @@
 //! TLS, so that both ports can accept connections with and without it while clients move.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_config::Config;
+use longhaul_config::{Config, Plaintext};
 use longhaul_http_api::PortTls;
 use longhaul_peer::{Reload, TlsError, WatchedFiles};
 use metrics::{counter, gauge};
@@ -40,8 +41,7 @@ const RELOADS: &str = "longhaul_tls_certificate_reloads_total";
 #[derive(Clone)]
 pub struct ClientTls {
     files: Arc<WatchedFiles<Served, TlsError>>,
-    /// Whether connections without TLS are accepted, too.
-    plaintext: bool,
+    plaintext: Plaintext,
 }
 
 /// The certificate in use.
@@ -124,7 +124,7 @@ impl ClientTls {
     /// # Errors
     /// The files cannot be used.
     pub fn load(config: &Config) -> Result<Option<Self>, TlsError> {
-        let (Some(tls), Some(paths)) = (&config.listen.tls.0, Self::paths(config)) else {
+        let (Some(tls), Some(paths)) = (config.listen.tls.files(), Self::paths(config)) else {
             return Ok(None);
         };
         let of = paths.clone();
@@ -136,7 +136,7 @@ impl ClientTls {
 
     /// Returns the files of certificate, key and, if configured, the authorities of clients; `None` if TLS is off.
     pub(crate) fn paths(config: &Config) -> Option<Vec<PathBuf>> {
-        let tls = config.listen.tls.0.as_ref()?;
+        let tls = config.listen.tls.files()?;
         let mut paths = vec![tls.certificate.clone(), tls.key.clone()];
         paths.extend(config.auth.authorities.0.clone());
         Some(paths)
@@ -169,11 +169,11 @@ impl ClientTls {
     }
 
     /// Decides by the first byte of a connection what to do with it.
-    pub(crate) fn begins(tls: Option<&Self>, first: u8) -> Begins<'_> {
+    pub(crate) fn begins(tls: Option<&Self>, client: IpAddr, first: u8) -> Begins<'_> {
         match (first == HANDSHAKE, tls) {
             (true, Some(tls)) => Begins::WithTls(tls),
             (true, None) => Begins::HasNoTls,
-            (false, Some(tls)) if !tls.plaintext => Begins::MustUseTls,
+            (false, Some(tls)) if !tls.plaintext.allows(client) => Begins::MustUseTls,
             (false, _) => Begins::Plain,
         }
     }
@@ -212,7 +212,7 @@ impl ClientTls {
 
     /// Returns the transport of the connections that [`Self::accept`] returns.
     pub(crate) fn transport(&self) -> Transport {
-        if self.plaintext {
+        if self.plaintext == Plaintext::Accepted {
             Transport::Tls
         } else {
             Transport::OnlyTls
@@ -222,7 +222,7 @@ impl ClientTls {
     /// Returns what programs have to know about TLS on the gRPC port.
     pub(crate) fn described(&self) -> PortTls {
         PortTls {
-            plaintext: self.plaintext,
+            plaintext: self.plaintext == Plaintext::Accepted,
             is_private: self.files.current().authority.is_some(),
         }
     }

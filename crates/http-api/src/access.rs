@@ -1,5 +1,5 @@
-//! Refuses HTTP requests that are caused by pages of other sites. The API has no authentication, so such a page could
-//! otherwise make changes through the browser of a user who can reach the server.
+//! Refuses HTTP requests that are caused by pages of other sites. Such a page could
+//! otherwise use the permissions of anonymous callers, or a user's session, through the browser of a user who can reach the server.
 //!
 //! ```text
 //! every request      must name a host that belongs to this server, not one that another site resolves to it
@@ -36,8 +36,10 @@ pub enum Exposure {
 
 /// Decides which HTTP requests are allowed.
 pub(crate) struct AllowedHosts {
-    /// Configured names of this server. If empty, a port on the network accepts every name.
+    /// Configured names of this server.
     hosts: Vec<String>,
+    /// Whether a port on the network accepts every name.
+    accepts_any: bool,
     read_only: bool,
     cluster_id: String,
 }
@@ -50,8 +52,12 @@ const SESSION: &str = "/api/v1/session";
 
 impl AllowedHosts {
     pub(crate) fn new(settings: &Settings, about: &About) -> Self {
+        let (any, hosts): (Vec<_>, Vec<_>) =
+            settings.hosts.iter().cloned().partition(|it| it == "*");
         Self {
-            hosts: settings.hosts.clone(),
+            // A page under a foreign name gets no cookie, so only the permissions of anonymous callers are at stake.
+            accepts_any: !any.is_empty() || (hosts.is_empty() && !settings.allows_anonymous),
+            hosts,
             read_only: about.read_only,
             cluster_id: about.cluster_id.clone(),
         }
@@ -94,8 +100,9 @@ impl AllowedHosts {
             return Ok(());
         };
         let name = host.host();
-        let any_is_ours = reach == Exposure::Network && self.hosts.is_empty();
-        if any_is_ours || is_local(name) || self.is_listed(name) {
+        let is_known_on_network =
+            reach == Exposure::Network && (self.accepts_any || is_private(name));
+        if is_known_on_network || is_local(name) || self.is_listed(name) {
             return Ok(());
         }
         Err(Refusal::new(
@@ -178,6 +185,11 @@ fn is_local(host: &str) -> bool {
         || address.parse::<std::net::IpAddr>().is_ok()
 }
 
+/// Returns whether a name is one of a container or a local network, which no other site can own.
+fn is_private(host: &str) -> bool {
+    !host.contains('.') || host.eq_ignore_ascii_case("host.docker.internal")
+}
+
 fn is_json(headers: &HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
@@ -226,6 +238,7 @@ mod tests {
     fn allowed_hosts(hosts: &[&str], read_only: bool) -> AllowedHosts {
         AllowedHosts {
             hosts: hosts.iter().map(|&host| host.to_owned()).collect(),
+            accepts_any: hosts.is_empty(),
             read_only,
             cluster_id: OUR_CLUSTER.1.to_owned(),
         }

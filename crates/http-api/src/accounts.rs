@@ -145,6 +145,12 @@ pub trait Accounts: Send + Sync + 'static {
     /// [`AccountError`].
     fn revoke_key(&self, name: String) -> BoxFuture<'_, Result<(), AccountError>>;
 
+    /// Enables the keys with this name that a restore has disabled.
+    ///
+    /// # Errors
+    /// [`AccountError`].
+    fn enable_key(&self, name: String) -> BoxFuture<'_, Result<(), AccountError>>;
+
     /// Ends all sessions and access tokens.
     ///
     /// # Errors

@@ -97,6 +97,7 @@ impl CauseCounts {
             let names: BTreeSet<&str> = group.iter().map(|it| &*it.name).collect();
             Some(Cause {
                 cause: last.error.text(id.kept),
+                error_type: Some(last.error.kind().to_owned()).filter(|it| !it.is_empty()),
                 hub: hub.map(str::to_owned),
                 count: group.len() as u64,
                 orchestrations: names

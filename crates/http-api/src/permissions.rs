@@ -12,7 +12,7 @@ use longhaul_auth::{
     AuditNotes, Caller, CredentialKind, Needs, Right, Rights, Route, Rule, SignIn, SignInError,
     calls,
 };
-use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview};
+use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview, Redact};
 
 use crate::audit;
 use crate::refusal::Refusal;
@@ -155,6 +155,14 @@ impl Permitted {
             true => Ok(()),
             false => self.need(Right::Read, hub),
         }
+    }
+
+    /// Returns a response as the caller may see it: redacted, unless the caller can read the task hub.
+    pub(crate) fn shown<T: Redact>(&self, hub: &str, mut response: T) -> T {
+        if !self.in_hub(hub).has(Right::Read) {
+            response.redact();
+        }
+        response
     }
 
     /// Removes from an overview what only those may see who can read instances, and problems of the cluster and of

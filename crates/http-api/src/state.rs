@@ -85,9 +85,10 @@ pub struct Settings {
     pub searches_per_second: u32,
     /// Maximum size of a request with a payload.
     pub body_bytes_max: usize,
-    /// Host names of this server, in addition to the names of this machine. If empty, ports on the network accept any
-    /// name.
+    /// Host names of this server, in addition to the names of this machine. `*` stands for any.
     pub hosts: Vec<String>,
+    /// Whether callers without a credential have any permissions.
+    pub allows_anonymous: bool,
     /// Limits on the contents of a request to start an instance.
     pub limits: longhaul_frontend::Limits,
     /// How late the run of a schedule can be before the schedule is overdue.

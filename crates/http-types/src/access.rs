@@ -69,6 +69,8 @@ pub struct Key {
     pub expires_at: Option<Time>,
     /// Whether the key is defined in `auth.keys_file`, and can only be changed there.
     pub of_file: Option<bool>,
+    /// Whether the key is rejected until you enable it, because it was restored from a backup that may be older than its revocation.
+    pub disabled: Option<bool>,
 }
 
 /// All API keys.

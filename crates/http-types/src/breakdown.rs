@@ -37,6 +37,8 @@ pub struct Breakdown {
 pub struct Cause {
     /// Innermost error. `…` replaces IDs and numbers, which differ between instances.
     pub cause: String,
+    /// Type of that error, if the SDK has passed it on. Without the `read` permission, `cause` contains only this, and `q` is empty.
+    pub error_type: Option<String>,
     /// Task hub; absent if the request names one.
     pub hub: Option<String>,
     /// Number of instances.

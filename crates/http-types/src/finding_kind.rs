@@ -102,6 +102,7 @@ finding_kinds! {
 
     // Applications
     WorkWithoutWorker: "work-without-worker", Never;
+    WorkersRejected: "workers-rejected", Never;
     WorkNotAccepted: "work-not-accepted", Never;
     WorkDelayed: "work-delayed", Never;
     WorkParked: "work-parked", Never;

@@ -28,6 +28,7 @@ mod past_rewinds;
 mod path;
 mod phrase;
 mod queues;
+mod redact;
 mod rewinds;
 mod schedules;
 mod shell;
@@ -91,6 +92,7 @@ pub use queues::{
     KEEP_PAUSES, OrphanedActivities, Pause, PauseRequest, Queue, QueueSeries, QueueSettings,
     Queues, QueuesChanged, QueuesRequest, Tenant, TenantSettings, Tenants,
 };
+pub use redact::Redact;
 pub use rewinds::{
     BatchRewindWarning, BatchRewinds, BatchRewoundStep, RewindChoice, RewindCondition, RewindPlan,
     RewindWarning, Rewound, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage,

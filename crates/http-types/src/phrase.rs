@@ -140,6 +140,16 @@ impl Phrase {
         }
     }
 
+    /// Returns the phrase with a placeholder for each quote.
+    #[must_use]
+    pub fn without_quotes(&self) -> Self {
+        let part = |part: &PhrasePart| match part.kind {
+            PartKind::Quote => Self::from(crate::redact::HIDDEN),
+            kind => Self::of(kind, part.text.clone()),
+        };
+        Self::join(self.0.iter().map(part), "")
+    }
+
     /// Returns its parts.
     #[must_use]
     pub fn parts(&self) -> &[PhrasePart] {

@@ -12,6 +12,7 @@
 //!   last-backup     time of the last backup of the cluster, for metrics; may be missing
 //!   backup-check.json the last result of the checks of the continuous backup
 //!   asks-for-sign-in marks a directory that a release with sign-in has created
+//!   credentials/    the keys and certificates that the node has generated
 //!   newest-protocol the newest protocol version that was used
 //!   .restoring/     the data while `longhaul restore` writes it
 //!   restored        marks such data until its first start
@@ -162,9 +163,11 @@ pub enum OpenError {
     },
 }
 
-/// Marks a directory that was created by a release that can ask callers to sign in. In an older one, a node stays open until
-/// the configuration says something else. It is not part of the identity, because older releases refuse unknown fields there.
+/// Without this file, release 0.5 would open the node to everyone after a rollback.
 const ASKS_FOR_SIGN_IN: &str = "asks-for-sign-in";
+
+/// The directory with the keys and certificates that the node has generated. It stays when the data is replaced.
+pub const CREDENTIALS: &str = "credentials";
 
 /// See [`DataDir::predecessor_file`].
 const PREDECESSOR: &str = "predecessor";
@@ -366,11 +369,6 @@ impl DataDir {
         self.dir.sync
     }
 
-    /// Returns whether it was created by a release that let everyone do everything.
-    pub fn precedes_sign_in(&self) -> bool {
-        !self.dir.file(ASKS_FOR_SIGN_IN).exists()
-    }
-
     /// Returns its path.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -447,10 +445,14 @@ pub(crate) fn is_in_use(dir: &Path) -> bool {
 }
 
 /// Creates a directory that only its owner can read, unless it exists.
-pub(crate) fn create(path: &Path) -> Result<(), FileError> {
+///
+/// # Errors
+/// It cannot be created.
+pub fn create(path: &Path) -> Result<(), FileError> {
     if path.exists() {
         return Ok(());
     }
+    let path = &std::path::absolute(path).map_err(failed("find", path))?;
     let created = fs::DirBuilder::new()
         .recursive(true)
         .mode(0o700)

@@ -41,7 +41,7 @@ pub(crate) async fn repeat<T: Send + 'static>(
         if !is_logged {
             is_logged = true;
             tracing::error!(
-                error = format!("{error:#}"),
+                error = crate::error_text(&error),
                 "the disk is full; the start continues automatically once there is free space"
             );
             if let Some(readiness) = readiness {

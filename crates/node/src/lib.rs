@@ -22,6 +22,7 @@ pub mod component_configs;
 pub mod data_dir;
 pub mod descriptors;
 mod disk;
+mod error_text;
 pub mod fault;
 mod files;
 pub mod findings;
@@ -52,6 +53,7 @@ mod upgrade;
 
 pub use component_configs::{Components, RETRY_TIMEOUT};
 pub use disk::Disk;
+pub use error_text::error_text;
 pub use files::DataPlace;
 pub use machine::Machine;
 pub use membership::Endpoints;

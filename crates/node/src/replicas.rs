@@ -49,7 +49,7 @@ impl Replicas {
             let done = self.reconcile(&newest).await;
             if let Err(error) = &done {
                 tracing::error!(
-                    error = format!("{error:#}"),
+                    error = crate::error_text(error),
                     "could not start or remove a replica; retrying in 500 ms"
                 );
             }

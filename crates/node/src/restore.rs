@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The new cluster has its own id and secrets, so that it refuses completion tokens and other nodes of the original
-//! cluster. The Raft group of each partition starts with the restored state and this node as its only voter. Other
+//! cluster, although it accepts that cluster's access tokens. The Raft group of each partition starts with the restored state and this node as its only voter. Other
 //! nodes join the running cluster later and get replicas as usual. The ids of task hubs are those of the backup, and so is
 //! the number of partitions unless another one is asked for. The new cluster does not know what the original cluster did after
 //! the backup, so the two must not serve the same workers and clients at the same time.
@@ -78,6 +78,15 @@ impl Contents {
                 }
                 _ => None,
             })
+    }
+
+    /// Disables all API keys.
+    pub fn disable_keys(&mut self) {
+        for command in self.keys_and_settings.iter_mut().flatten() {
+            if let Command::PutKey(key) = command {
+                key.disabled = true;
+            }
+        }
     }
 
     /// Pauses the task hubs that `is_chosen` accepts.
@@ -215,7 +224,8 @@ impl NewCluster<'_> {
         };
         let meta = member.join_meta(&components, &data, parts, machine).await?;
         let catalog = membership::first_catalog(&meta).await?;
-        let made = fill_catalog(&meta, contents, keeps_splits).await;
+        let now = u64::try_from(machine.clock.now().seconds).unwrap_or(0);
+        let made = fill_catalog(&meta, contents, keeps_splits, now).await;
         meta.stop().await;
         drop((catalog, meta, member));
         made?;
@@ -300,10 +310,21 @@ fn prepare(store: &dyn Store, at: &RowsAt, map: &PartitionMap, node: NodeId) -> 
     Ok(())
 }
 
-async fn fill_catalog(meta: &Meta, contents: &Contents, keeps_splits: bool) -> anyhow::Result<()> {
+async fn fill_catalog(
+    meta: &Meta,
+    contents: &Contents,
+    keeps_splits: bool,
+    now: u64,
+) -> anyhow::Result<()> {
     make_hubs(meta, &contents.hubs).await?;
     for command in contents.keys_and_settings.iter().flatten() {
-        decide(meta, command.clone()).await?;
+        let command = match command {
+            Command::AddPredecessor(it) => it.replaced_at(now).map(Command::AddPredecessor),
+            other => Some(other.clone()),
+        };
+        if let Some(command) = command {
+            decide(meta, command).await?;
+        }
     }
     let parents = contents.map.parents();
     if keeps_splits && !parents.is_empty() {

@@ -67,7 +67,7 @@ pub(crate) struct Difference {
 pub(crate) struct Cause {
     pub(crate) kind: Kind,
     #[serde(flatten)]
-    pub(crate) difference: Option<Difference>,
+    pub(crate) difference: Option<Box<Difference>>,
     /// The step, event or type of error that it is about.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) subject: String,
@@ -79,6 +79,9 @@ pub(crate) struct Finding {
     pub(crate) cause: Cause,
     /// Errors, program output and changed inputs. These vary by instance, so they do not affect grouping.
     pub(crate) details: Vec<String>,
+    /// The old and the new input of a step. They are real data, so a report has them only on request.
+    #[serde(skip)]
+    pub(crate) inputs: Option<String>,
 }
 
 impl Finding {
@@ -95,6 +98,7 @@ impl Finding {
         Self {
             cause,
             details: Vec::new(),
+            inputs: None,
         }
     }
 
@@ -104,7 +108,7 @@ impl Finding {
     }
 
     pub(crate) fn at(mut self, difference: Difference) -> Self {
-        self.cause.difference = Some(difference);
+        self.cause.difference = Some(Box::new(difference));
         self
     }
 }
@@ -204,7 +208,7 @@ impl Cause {
             Kind::AddedFields => &format!("would have passed additional fields to {subject}"),
             Kind::OtherTime => "would have set a timer for a different time",
         };
-        match &self.difference {
+        match self.difference.as_deref() {
             Some(Difference { step, .. }) => format!("{predicate} at step {step}"),
             None => predicate.to_owned(),
         }

@@ -221,12 +221,23 @@ impl Report {
         text
     }
 
+    /// Adds the values of changed inputs to the findings.
+    pub fn show_inputs(&mut self) {
+        for group in self
+            .sections
+            .values_mut()
+            .flat_map(|it| it.groups.values_mut())
+        {
+            group.finding.details.extend(group.finding.inputs.take());
+        }
+    }
+
     /// Returns the lines of the findings, the heaviest first. The first line of each has its severity as a label.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
         for (severity, section) in &self.sections {
             for group in section.groups.values() {
-                let Finding { cause, details } = &group.finding;
+                let Finding { cause, details, .. } = &group.finding;
                 lines.push((severity.label(), self.headline(group)));
                 lines.extend(cause.difference.iter().map(|it| ("", it.sentences())));
                 // The SDK's error only repeats the difference at length. The JSON report still has it.

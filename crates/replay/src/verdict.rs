@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as ActionType;
 use longhaul_contract::sidecar::{
@@ -22,6 +22,9 @@ const ERROR_CHARS_MAX: usize = 1_000;
 
 /// Maximum length of an input in a report, in characters.
 const INPUT_CHARS_MAX: usize = 80;
+
+/// Maximum number of the changed fields of an input that a report names.
+const FIELDS_MAX: usize = 10;
 
 /// The outcome of a turn.
 #[derive(Debug, Clone)]
@@ -294,10 +297,13 @@ fn find_other_input(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> 
         if a.input == b.input || canonical(a.input) == canonical(b.input) {
             continue;
         }
-        let finding =
-            |kind| Finding::about(kind, step).with([input_change(a.name, a.input, b.input)]);
-        match [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok()) {
-            [Some(old), Some(new)] if extends(&old, &new) => {
+        let values = [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok());
+        let finding = |kind| Finding {
+            inputs: Some(input_change(a.input, b.input)),
+            ..Finding::about(kind, step).with([changed_fields(a.name, &values)])
+        };
+        match &values {
+            [Some(old), Some(new)] if extends(old, new) => {
                 added.get_or_insert_with(|| finding(Kind::AddedFields));
             }
             _ => return Some(finding(Kind::OtherInput)),
@@ -343,8 +349,55 @@ fn canonical(payload: Option<&str>) -> Option<String> {
     })
 }
 
-/// Describes a changed input. Long inputs are cut to the part around their first difference.
-fn input_change(name: &str, old: Option<&str>, new: Option<&str>) -> String {
+/// Names the fields in which two inputs differ, without their values.
+fn changed_fields(name: &str, [old, new]: &[Option<Value>; 2]) -> String {
+    let mut paths = BTreeSet::new();
+    collect_differences(String::new(), old.as_ref(), new.as_ref(), &mut paths);
+    paths.remove("");
+    let mut named = Vec::from_iter(
+        paths
+            .iter()
+            .take(FIELDS_MAX)
+            .map(|it| it.trim_start_matches('.')),
+    );
+    named.extend((paths.len() > FIELDS_MAX).then_some("…"));
+    let place = if named.is_empty() { "" } else { " in " };
+    format!(
+        "input of `{}` changed{place}{}",
+        excerpt::of(name),
+        named.join(", ")
+    )
+}
+
+fn collect_differences(
+    path: String,
+    old: Option<&Value>,
+    new: Option<&Value>,
+    paths: &mut BTreeSet<String>,
+) {
+    match (old, new) {
+        _ if old == new => {}
+        (Some(Value::Object(old)), Some(Value::Object(new))) => {
+            for key in BTreeSet::from_iter(old.keys().chain(new.keys())) {
+                // The keys of a map are data too, such as account numbers or addresses.
+                let is_name = key.len() <= INPUT_CHARS_MAX
+                    && key.starts_with(char::is_alphabetic)
+                    && key.chars().all(|it| it.is_alphanumeric() || it == '_');
+                let name = if is_name { key } else { "*" };
+                collect_differences(format!("{path}.{name}"), old.get(key), new.get(key), paths);
+            }
+        }
+        (Some(Value::Array(old)), Some(Value::Array(new))) if old.len() == new.len() => {
+            for (old, new) in old.iter().zip(new) {
+                collect_differences(format!("{path}[]"), Some(old), Some(new), paths);
+            }
+        }
+        _ => drop(paths.insert(path)),
+    }
+}
+
+/// Shows two inputs. Long ones are cut to the part around their first difference.
+fn input_change(old: Option<&str>, new: Option<&str>) -> String {
     let [old, new] = [old, new].map(|it| it.unwrap_or("(none)"));
     let common = old.chars().zip(new.chars()).take_while(|(a, b)| a == b);
     let skipped = common.count().saturating_sub(INPUT_CHARS_MAX / 2);
@@ -353,8 +406,7 @@ fn input_change(name: &str, old: Option<&str>, new: Option<&str>) -> String {
         let rest = String::from_iter(input.chars().skip(skipped).take(INPUT_CHARS_MAX + 1));
         excerpt::beginning(&rest, INPUT_CHARS_MAX).replace(char::is_control, " ")
     });
-    let name = excerpt::of(name);
-    format!("input of `{name}` changed: {ellipsis}{old} → {ellipsis}{new}")
+    format!("{ellipsis}{old} → {ellipsis}{new}")
 }
 
 /// Judges the actions of the whole form. Unchanged code has none, because the turn tells it nothing new.

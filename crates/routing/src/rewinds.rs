@@ -50,7 +50,7 @@ pub enum RewindRefusal {
         /// The parent's status.
         status: Status,
         /// The parent's call of the instance.
-        step: Step,
+        step: Box<Step>,
     },
     /// This descendant would start over, because the cluster lacks [`Feature::RewindKeepsCompletedChildren`].
     ChildNeedsUpgrade(InstanceId),
@@ -491,7 +491,7 @@ impl Router {
         Ok(parent.map(|it| RewindRefusal::ParentHasResult {
             parent: it.instance,
             status: it.status,
-            step: it.call.step,
+            step: Box::new(it.call.step),
         }))
     }
 

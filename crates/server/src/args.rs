@@ -8,15 +8,12 @@ mod recovery;
 mod reference;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
-use longhaul_auth::Role;
 use longhaul_bench::BenchArgs;
-use longhaul_bucket::Bucket;
 use longhaul_cli::WatchedHub;
 use longhaul_cli::kubernetes;
 use longhaul_cli::manage::{
@@ -27,11 +24,6 @@ use longhaul_cli::manage::{
 use longhaul_cli::operate::{self, BackupCommand, NodeCommand, PartitionCommand};
 use longhaul_cli::probe::ProbeArgs;
 use longhaul_config::{Anonymous, Config, Loaded, LogFormat, LogLevel, Peer};
-use longhaul_gateway::auth::Gate;
-use longhaul_gateway::certificate_watch::CertificateWatch;
-use longhaul_gateway::tls::ClientTls;
-use longhaul_node::peer_port;
-use longhaul_partition::SystemClock;
 use longhaul_replay::Variable;
 use longhaul_types::HubName;
 
@@ -70,6 +62,9 @@ pub enum Command {
     /// $DURABLE_TASK_SCHEDULER_CONNECTION_STRING and $LONGHAUL_ENDPOINT. Add --log-level to see the server's log.
     Dev(DevArgs),
     /// Start a production node
+    ///
+    /// Requires authentication. Unless you configure your own, the node generates an admin key, and on a network address a TLS
+    /// certificate, in the `credentials` folder of its data directory.
     Server(NodeArgs),
     /// Start, inspect and manage orchestration instances
     #[command(subcommand)]
@@ -187,8 +182,8 @@ pub enum ClusterCommand {
 pub enum KubernetesCommand {
     /// Create or renew the Secret that holds the node certificate and initial admin key
     ///
-    /// An existing Secret is changed only if its certificate is due for renewal. The Secret contains `ca.crt`,
-    /// `ca.key`, `tls.crt`, `tls.key` and `admin.key`. Nodes need all of these except `ca.key`.
+    /// An existing Secret is changed only if its certificate is due for renewal, or it has no metrics key. The Secret contains `ca.crt`,
+    /// `ca.key`, `tls.crt`, `tls.key`, `admin.key` and `metrics.key`. Nodes need all of these except `ca.key`.
     Credentials(CredentialsArgs),
     /// Commands for a running node
     #[command(flatten)]
@@ -205,6 +200,19 @@ pub struct InitArgs {
     /// Output directory, which must not exist yet
     #[arg(long, value_name = "DIR", default_value = "longhaul-cluster")]
     pub dir: PathBuf,
+
+    /// Additional host name or address that clients connect to, such as that of a load balancer; can be repeated. The certificate for
+    /// clients always includes the hosts of the nodes
+    #[arg(long = "client-host", value_name = "HOST", value_parser = checked_host)]
+    pub client_hosts: Vec<String>,
+
+    /// Accept API keys without TLS, as behind a proxy or a service mesh
+    #[arg(long, conflicts_with = "client_hosts")]
+    pub no_client_tls: bool,
+
+    /// Configure the nodes to read their files in DIR instead of /etc/longhaul, as from a shared volume, and do nothing if DIR exists
+    #[arg(long)]
+    pub in_place: bool,
 
     /// Disable TLS between nodes. Anyone who can reach the peer port can then join the cluster
     #[arg(long, visible_alias = "plaintext")]
@@ -233,7 +241,12 @@ fn partition_count(text: &str) -> Result<u32, &'static str> {
 impl InitArgs {
     /// Returns whether callers need keys.
     pub(crate) fn has_keys(&self) -> bool {
-        self.anonymous != Anonymous::As(Role::Admin)
+        !self.anonymous.is_open()
+    }
+
+    /// Returns whether clients connect with TLS.
+    pub(crate) fn has_client_tls(&self) -> bool {
+        self.has_keys() && !self.no_client_tls
     }
 }
 
@@ -242,8 +255,11 @@ impl InitArgs {
 pub enum ConfigCommand {
     /// Validate the configuration without starting a node
     ///
-    /// Exits with 1 if the configuration is invalid.
+    /// Exits with 1 if the configuration is invalid. Also lists the defaults that would reject existing clients after an upgrade.
     Check(ConfigArgs),
+    /// Write the access that clients had in release 0.5 into a configuration file, for packaging
+    #[command(hide = true)]
+    KeepAccess(ConfigArgs),
     /// Print the effective configuration as TOML
     Show {
         /// Show where each value was set
@@ -323,8 +339,7 @@ pub struct NodeArgs {
     #[arg(long, visible_alias = "data-dir", value_name = "DIR")]
     data: Option<PathBuf>,
 
-    /// Host to listen on. Before using 0.0.0.0 to accept remote connections, read
-    /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md> [default: localhost]
+    /// Host to listen on; 0.0.0.0 accepts remote connections [default: localhost, or 0.0.0.0 in the container image]
     #[arg(long)]
     host: Option<String>,
 
@@ -363,45 +378,33 @@ impl ConfigArgs {
     /// # Errors
     /// It is invalid. The error lists all mistakes.
     pub fn load(&self) -> anyhow::Result<Loaded> {
-        let defaults = if self.dev {
-            Config::dev()
-        } else {
-            Config::server()
-        };
-        let loaded = Loaded::read(defaults, self.config.as_deref(), environment())?;
-        loaded.print_warnings();
+        let loaded = self.read()?;
         loaded.validate()?;
         Ok(loaded)
     }
 
-    /// Checks the configuration, and the certificate files that it names. Returns the problems of certificates and the bucket with which a
-    /// node still starts.
-    ///
-    /// # Errors
-    /// The configuration is invalid, or a file cannot be used.
-    pub fn check(&self) -> anyhow::Result<Vec<String>> {
-        let loaded = self.load()?;
-        if let Some(files) = peer_port::tls_files(&loaded.config) {
-            let checked = files.check();
-            checked.with_context(|| format!("cluster.tls ({})", loaded.origin("cluster.tls")))?;
-        }
-        let checked = ClientTls::load(&loaded.config);
-        checked.with_context(|| format!("listen.tls ({})", loaded.origin("listen.tls")))?;
-        let clock = Arc::new(SystemClock);
-        Gate::new(loaded.config.auth.clone(), clock).context("a file of the section [auth]")?;
-        let findings = CertificateWatch::load(&loaded.config)?.findings(&SystemClock);
-        let backup = &loaded.config.backup;
-        let of_bucket = backup
-            .url
-            .0
-            .iter()
-            .filter_map(|url| Bucket::check(url, &backup.access()).err());
-        let of_bucket = of_bucket.map(|error| format!("it has no backup: {error}"));
-        Ok(findings
-            .into_iter()
-            .map(|it| it.what)
-            .chain(of_bucket)
-            .collect())
+    /// Reads the configuration, without checking the relations between its values.
+    pub(crate) fn read(&self) -> anyhow::Result<Loaded> {
+        let loaded = Loaded::read(self.defaults()?, self.file(), environment())?;
+        loaded.print_warnings();
+        Ok(loaded)
+    }
+
+    /// Does the same with another text for the file.
+    pub(crate) fn parse(&self, path: &Path, text: &str) -> anyhow::Result<Loaded> {
+        Ok(Loaded::parse(self.defaults()?, path, text, environment())?)
+    }
+
+    pub(crate) fn file(&self) -> Option<&Path> {
+        self.config.as_deref()
+    }
+
+    fn defaults(&self) -> anyhow::Result<Config> {
+        with_default_host(if self.dev {
+            Config::dev()
+        } else {
+            Config::server()
+        })
     }
 }
 
@@ -411,7 +414,11 @@ impl NodeArgs {
     /// # Errors
     /// It is invalid. The error lists all mistakes.
     pub fn load(&self, defaults: Config) -> anyhow::Result<Loaded> {
-        let mut loaded = Loaded::read(defaults, self.config.as_deref(), environment())?;
+        let mut loaded = Loaded::read(
+            with_default_host(defaults)?,
+            self.config.as_deref(),
+            environment(),
+        )?;
         self.put_over(&mut loaded)?;
         loaded.validate()?;
         Ok(loaded)
@@ -461,16 +468,7 @@ impl NodeArgs {
     }
 
     fn put_host(&self, host: &str, loaded: &mut Loaded) -> anyhow::Result<()> {
-        // Parsed as part of an address, which checks the host.
-        let bracketed = if host.contains(':') {
-            format!("[{host}]:0")
-        } else {
-            format!("{host}:0")
-        };
-        let host = bracketed
-            .parse::<longhaul_config::ListenAddress>()
-            .context("--host")?
-            .host;
+        let host = checked_host(host).context("--host")?;
         loaded.set("listen.grpc", "--host", |config| {
             config.listen.grpc.host.clone_from(&host)
         });
@@ -482,6 +480,28 @@ impl NodeArgs {
         });
         Ok(())
     }
+}
+
+/// The variable with the host to listen on if no setting names one. The image sets it.
+const DEFAULT_HOST: &str = "LONGHAUL_DEFAULT_HOST";
+
+fn with_default_host(mut defaults: Config) -> anyhow::Result<Config> {
+    if let Ok(host) = std::env::var(DEFAULT_HOST) {
+        let listen = &mut defaults.listen;
+        listen.grpc.host = checked_host(&host).context(DEFAULT_HOST)?;
+        listen.dashboard.set_host(&listen.grpc.host);
+        listen.metrics.set_host(&listen.grpc.host);
+    }
+    Ok(defaults)
+}
+
+/// Checks a host name or an IP address.
+fn checked_host(host: &str) -> Result<String, longhaul_config::InvalidAddress> {
+    let address = match host.contains(':') {
+        true => format!("[{host}]:0"),
+        false => format!("{host}:0"),
+    };
+    Ok(address.parse::<longhaul_config::ListenAddress>()?.host)
 }
 
 fn environment() -> impl Iterator<Item = (String, String)> {

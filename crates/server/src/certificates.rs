@@ -1,25 +1,18 @@
-//! Creates certificates: for links between the nodes of a cluster, and for clients of `longhaul dev --tls`.
+//! Creates certificates: for links between the nodes of a cluster, and for the ports that clients use.
 
-use std::fs::{self, OpenOptions};
+use std::collections::BTreeSet;
+use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::Context;
-use longhaul_config::ClientTls;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
-    KeyPair, KeyUsagePurpose,
+    BasicConstraints, Certificate, CertificateParams, CertifiedIssuer, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SigningKey,
 };
 
 /// An authority with its private key.
 pub(crate) type Authority = CertifiedIssuer<'static, KeyPair>;
-
-/// The files of `longhaul dev --tls`, in the data directory.
-const DIRECTORY: &str = "tls";
-const AUTHORITY: &str = "ca.pem";
-const CERTIFICATE: &str = "server.pem";
-const KEY: &str = "server.key";
 
 /// The DNS name in the certificates of all nodes. It cannot contain a node's id, because ids are assigned only when the
 /// cluster is formed.
@@ -79,61 +72,22 @@ pub(crate) fn write_secret(path: &Path, text: &str) -> io::Result<()> {
     owners_only.open(path)?.write_all(text.as_bytes())
 }
 
-/// Returns the certificate of this machine for clients, and the file with its authority. Creates both in `data_dir` at the
-/// first start. The key of the authority is not stored, so that it need not be protected.
+/// Issues a certificate for the ports that clients use, valid for the loopback addresses and for `names`. It does not expire.
 ///
 /// # Errors
-/// The files cannot be written.
-pub(crate) fn for_development(data_dir: &Path) -> anyhow::Result<(ClientTls, PathBuf)> {
-    let dir = std::path::absolute(data_dir)?.join(DIRECTORY);
-    let tls = ClientTls {
-        certificate: dir.join(CERTIFICATE),
-        key: dir.join(KEY),
-        // The SDK for JavaScript uses TLS only with a credential.
-        plaintext: true,
-    };
-    if !dir.exists() {
-        create(&dir).with_context(|| format!("cannot create certificates in {}", dir.display()))?;
-    }
-    Ok((tls, dir.join(AUTHORITY)))
-}
-
-/// Creates the directory with all files at once, so that a later start never finds a part of them.
-fn create(dir: &Path) -> anyhow::Result<()> {
-    let above = dir.parent().unwrap_or(dir);
-    fs::create_dir_all(above)?;
-    let draft = tempfile::tempdir_in(above)?;
-    let authority = new_authority("Longhaul for development")?;
-    let host = rustix::system::uname();
-    let host = host.nodename().to_string_lossy().into_owned();
-    let names = ["localhost", "127.0.0.1", "::1", &host].map(str::to_owned);
-    let mut params = CertificateParams::new(names)?;
+/// A name is not a DNS name or an IP address.
+pub(crate) fn for_clients(
+    names: impl IntoIterator<Item = String>,
+    key: &KeyPair,
+    authority: &Issuer<'_, impl SigningKey>,
+) -> Result<Certificate, rcgen::Error> {
+    let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+    let names = BTreeSet::from_iter(local.into_iter().chain(names));
+    let mut params = CertificateParams::new(Vec::from_iter(names))?;
     params
         .distinguished_name
-        .push(DnType::CommonName, "localhost");
+        .push(DnType::CommonName, "Longhaul server");
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     params.use_authority_key_identifier_extension = true;
-    let key = KeyPair::generate()?;
-    let certificate = params.signed_by(&key, &authority)?;
-    let write = |name: &str, text: String| fs::write(draft.path().join(name), text);
-    write(AUTHORITY, authority.pem())?;
-    write(CERTIFICATE, certificate.pem() + &authority.pem())?;
-    write_key(&draft.path().join(KEY), &key)?;
-    fs::rename(draft.keep(), dir)?;
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn certificates_for_development_are_created_once() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let (tls, authority) = for_development(dir.path()).expect("created");
-        let first = fs::read(&authority).expect("there");
-        let (again, _) = for_development(dir.path()).expect("there");
-        assert_eq!(again, tls);
-        assert_eq!(fs::read(&authority).expect("there"), first);
-    }
+    params.signed_by(key, authority)
 }

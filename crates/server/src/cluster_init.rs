@@ -5,11 +5,12 @@
 //! longhaul-cluster/
 //!   n1/  longhaul.toml                    ready for `longhaul server`
 //!        node.pem, node.key, nodes.pem    its certificate and key, and the authority of all nodes
-//!        admin.key                        the first key to sign in with, the same on all nodes
+//!        server.pem, server.key, ca.pem   the certificate for clients, its key and their authority, the same on all nodes
+//!        admin.key, metrics.key           the first key to sign in with and that for scrapers, the same on all nodes
 //!   n2/  …
 //! ```
 //!
-//! The authority's key is not stored, so that it need not be protected. A node that is added later uses the certificate
+//! The keys of the authorities are not stored, so that they need not be protected. A node that is added later uses the certificate
 //! of another node, because all certificates have the same DNS name.
 
 use std::fs;
@@ -18,17 +19,18 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
-use longhaul_auth::NewKey;
 use longhaul_config::{
-    Anonymous, Config, Label, Loaded, MANUAL_URL, OptionalFile, OptionalTls, Peer, Tls, changes,
-    partitions_for,
+    ClientTls, Config, Label, ListenTls, Loaded, MANUAL_URL, OptionalFile, OptionalTls, Peer,
+    Plaintext, Tls, changes, partitions_for,
 };
 use longhaul_config::{ListenAddress, OptionalAddress};
-use longhaul_partition::{Randomness, SystemRandomness};
 use rcgen::KeyPair;
 
 use crate::args::InitArgs;
-use crate::certificates::{Authority, NODES_NAME, new_authority, of_node, write_key, write_secret};
+use crate::certificates::{
+    Authority, NODES_NAME, for_clients, new_authority, of_node, write_key, write_secret,
+};
+use crate::generated_credentials::random_key;
 
 /// The directory for the files of a node on its machine.
 const PLACE: &str = "/etc/longhaul";
@@ -38,15 +40,28 @@ const CONFIG: &str = "longhaul.toml";
 const CERTIFICATE: &str = "node.pem";
 const KEY: &str = "node.key";
 const AUTHORITIES: &str = "nodes.pem";
+const CLIENT_AUTHORITY: &str = "ca.pem";
+const SERVER_CERTIFICATE: &str = "server.pem";
+const SERVER_KEY: &str = "server.key";
 const ADMIN_KEY: &str = "admin.key";
+const METRICS_KEY: &str = "metrics.key";
+
+/// The settings that every file shows, even with their defaults.
+const SHOWN: [&str; 2] = ["auth.anonymous", "auth.anonymous_metrics"];
 
 /// Runs `longhaul cluster init`.
 ///
 /// # Errors
 /// The list of nodes is invalid, or the directory exists or cannot be written.
 pub fn run(args: &InitArgs) -> anyhow::Result<ExitCode> {
-    write(args)?;
-    io::stdout().write_all(next_steps(args).as_bytes())?;
+    if !(args.in_place && args.dir.exists()) {
+        write(args)?;
+    }
+    let said = match args.in_place {
+        true => format!("the files of the nodes are in {}\n", args.dir.display()),
+        false => next_steps(args),
+    };
+    io::stdout().write_all(said.as_bytes())?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -61,42 +76,56 @@ fn write(args: &InitArgs) -> anyhow::Result<()> {
     let authority = (!args.plain_text)
         .then(|| new_authority("Longhaul nodes"))
         .transpose()?;
-    let admin_key = args.has_keys().then(new_admin_key);
+    let shared = shared_files(args)?;
     let above = dir.parent().unwrap_or(&dir);
     let draft = tempfile::tempdir_in(above)
         .with_context(|| format!("cannot write in {}", above.display()))?;
     for node in &args.nodes {
         let place = draft.path().join(&node.name);
-        write_node(
-            &place,
-            &config_of(node, args),
-            authority.as_ref(),
-            admin_key.as_deref(),
-        )
-        .with_context(|| format!("cannot write the files of {}", node.name))?;
+        write_node(&place, &config_of(node, args), authority.as_ref(), &shared)
+            .with_context(|| format!("cannot write the files of {}", node.name))?;
     }
     fs::rename(draft.keep(), &dir).with_context(|| format!("cannot make {}", dir.display()))
 }
 
-/// Creates the first key to sign in with.
-pub(crate) fn new_admin_key() -> String {
-    let mut random = [0; 40];
-    SystemRandomness::default().fill(&mut random);
-    NewKey::from_random(random).text
+/// Returns the names and contents of the files that are the same on all nodes.
+fn shared_files(args: &InitArgs) -> anyhow::Result<Vec<(&'static str, String)>> {
+    let mut files = Vec::new();
+    if args.has_keys() {
+        files.extend([ADMIN_KEY, METRICS_KEY].map(|name| (name, random_key() + "\n")));
+    }
+    if args.has_client_tls() {
+        let (authority, key) = (new_authority("Longhaul")?, KeyPair::generate()?);
+        let hosts = args
+            .nodes
+            .iter()
+            .map(|it| &it.address.host)
+            .chain(&args.client_hosts);
+        let certificate = for_clients(hosts.cloned(), &key, &authority)?;
+        files.extend([
+            (CLIENT_AUTHORITY, authority.pem()),
+            (SERVER_CERTIFICATE, certificate.pem() + &authority.pem()),
+            (SERVER_KEY, key.serialize_pem()),
+        ]);
+    }
+    Ok(files)
 }
 
 fn write_node(
     place: &Path,
     config: &Config,
     authority: Option<&Authority>,
-    admin_key: Option<&str>,
+    shared: &[(&str, String)],
 ) -> anyhow::Result<()> {
     Loaded::of(config.clone()).validate()?;
     fs::create_dir(place)?;
     let intro = format!(
         "# All settings: {MANUAL_URL}reference/configuration.md, or `longhaul config show`.\n"
     );
-    fs::write(place.join(CONFIG), format!("{intro}{}", changes(config)))?;
+    fs::write(
+        place.join(CONFIG),
+        format!("{intro}{}", changes(config, &SHOWN)),
+    )?;
     if let Some(authority) = authority {
         let key = KeyPair::generate()?;
         fs::write(place.join(AUTHORITIES), authority.pem())?;
@@ -104,8 +133,11 @@ fn write_node(
         fs::write(place.join(CERTIFICATE), certificate.pem())?;
         write_key(&place.join(KEY), &key)?;
     }
-    if let Some(key) = admin_key {
-        write_secret(&place.join(ADMIN_KEY), &format!("{key}\n"))?;
+    for (name, text) in shared {
+        match name.ends_with(".key") {
+            true => write_secret(&place.join(name), text)?,
+            false => fs::write(place.join(name), text)?,
+        }
     }
     Ok(())
 }
@@ -124,18 +156,28 @@ fn config_of(node: &Peer, args: &InitArgs) -> Config {
     config.node.data_dir = DATA_DIR.into();
     config.listen.grpc = listen(config.listen.grpc.port);
     config.listen.peers = OptionalAddress::On(listen(node.address.port));
-    // Prometheus usually runs on another machine. The metrics contain names of task hubs and numbers, but no payloads.
+    // Prometheus usually runs on another machine.
     config.listen.metrics.set_host(everywhere);
     config.cluster.name = Label(Some(node.name.clone()));
     config.cluster.peers.clone_from(&args.nodes);
     config.cluster.initial_partitions = args.partitions.unwrap_or(partitions_for(args.nodes.len()));
     config.cluster.plaintext = args.plain_text;
-    let file = |name: &str| Path::new(PLACE).join(name);
-    config.auth.anonymous = match args.anonymous {
-        Anonymous::Auto => Anonymous::Nothing,
-        decided => decided,
+    let place = match std::path::absolute(args.dir.join(&node.name)) {
+        Ok(place) if args.in_place => place,
+        _ => PLACE.into(),
     };
+    let file = |name: &str| place.join(name);
+    config.auth.anonymous = args.anonymous;
     config.auth.admin_key_file = OptionalFile(args.has_keys().then(|| file(ADMIN_KEY)));
+    config.auth.metrics_key_file = OptionalFile(args.has_keys().then(|| file(METRICS_KEY)));
+    config.listen.tls = match args.has_client_tls() {
+        true => ListenTls::Files(ClientTls {
+            certificate: file(SERVER_CERTIFICATE),
+            key: file(SERVER_KEY),
+            plaintext: Plaintext::FromLoopback,
+        }),
+        false => ListenTls::Off,
+    };
     config.cluster.tls = OptionalTls((!args.plain_text).then(|| Tls {
         certificate: file(CERTIFICATE),
         key: file(KEY),
@@ -164,14 +206,13 @@ fn next_steps(args: &InitArgs) -> String {
         ),
         false => String::new(),
     };
-    let metrics = config_of(&args.nodes[0], args).listen.metrics;
-    let metrics = metrics.as_ref().map_or(String::new(), |address| {
-        format!(
-            "port {} shows metrics without authentication: let only your monitoring reach it\n",
-            address.port
-        )
-    });
-    format!("{steps}then on any of them: `longhaul cluster wait{key}`\n{programs}{metrics}")
+    let trust = match args.has_client_tls() {
+        true => format!(
+            "applications on other machines connect with https://, and must trust {PLACE}/{CLIENT_AUTHORITY}\n"
+        ),
+        false => String::new(),
+    };
+    format!("{steps}then on any of them: `longhaul cluster wait{key}`\n{programs}{trust}")
 }
 
 #[cfg(test)]
@@ -179,6 +220,7 @@ mod tests {
     use std::path::PathBuf;
     use std::sync::Arc;
 
+    use longhaul_config::Anonymous;
     use longhaul_peer::{
         AddressBook, Class, ClusterId, GrpcConfig, GrpcLinks, GrpcSetup, Identity, Links, Tcp,
         Versions,
@@ -197,7 +239,10 @@ mod tests {
             nodes: nodes.into(),
             dir: dir.join("cluster"),
             plain_text,
-            anonymous: Anonymous::Auto,
+            anonymous: Anonymous::Nothing,
+            client_hosts: vec!["longhaul.example".to_owned()],
+            no_client_tls: false,
+            in_place: false,
             partitions: None,
         }
     }
@@ -242,6 +287,27 @@ mod tests {
     }
 
     #[test]
+    fn clients_get_a_certificate_for_all_hosts_that_nodes_do_not_accept() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let args = InitArgs {
+            in_place: true,
+            ..args(dir.path(), false)
+        };
+        write(&args).expect("written");
+        let config = read(&args, "n2");
+        let tls = config.listen.tls.files().expect("a certificate");
+        let chain = fs::read(&tls.certificate).expect("there");
+        let chain = longhaul_peer::certificates(&tls.certificate, &chain).expect("valid");
+        assert_eq!(
+            longhaul_auth::dns_names_of(&chain[0]),
+            ["host1", "host2", "localhost", "longhaul.example"]
+        );
+        let [of_clients, of_nodes] = [CLIENT_AUTHORITY, AUTHORITIES]
+            .map(|it| fs::read(args.dir.join("n2").join(it)).expect("there"));
+        assert_ne!(of_clients, of_nodes);
+    }
+
+    #[test]
     fn nothing_is_ever_overwritten() {
         let dir = tempfile::tempdir().expect("a directory");
         let args = args(dir.path(), false);
@@ -272,7 +338,10 @@ mod tests {
         let lines: Vec<&str> = steps.lines().collect();
         assert_eq!(lines.len(), NODES.len() + 3);
         assert!(lines[4].contains("longhaul key create"), "{steps}");
-        assert!(lines[5].starts_with("port 9090 shows metrics"), "{steps}");
+        assert!(
+            lines[5].ends_with("must trust /etc/longhaul/ca.pem"),
+            "{steps}"
+        );
         assert_eq!(
             lines[1],
             "on host2: copy cluster/n2 there as /etc/longhaul, then `longhaul server --config /etc/longhaul/longhaul.toml`"

@@ -151,7 +151,11 @@ fn code_of_signal(signal: i32) -> u8 {
 
 fn report(error: &anyhow::Error) {
     // Errors are ignored, because standard error may be closed.
-    let _ = writeln!(io::stderr(), "longhaul: {error:#}");
+    let _ = writeln!(
+        io::stderr(),
+        "longhaul: {}",
+        longhaul_node::error_text(error)
+    );
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_admin::Admin;
-use longhaul_config::{ByteCount, Config, Loaded};
+use longhaul_config::{Anonymous, ByteCount, Config, Loaded};
 use longhaul_gateway::Gateway;
 use longhaul_gateway::auth::NodeAccounts;
 use longhaul_gateway::sdk_service::SdkService;
@@ -73,6 +73,7 @@ impl ServedApi {
                 searches_per_second: config.dashboard.searches_per_second,
                 body_bytes_max: config.limits.message.as_usize(),
                 hosts: config.dashboard.hosts.0.clone(),
+                allows_anonymous: config.auth.anonymous != Anonymous::Nothing,
                 limits: longhaul_node::component_configs::content_limits(config),
                 overdue_after: config.attention.waiting_after,
             },

@@ -98,19 +98,28 @@ async fn ensure(args: &CredentialsArgs) -> anyhow::Result<String> {
             }
             Some(existing) => {
                 let content = decode(&existing.data).with_context(|| secret.clone())?;
-                match secret::check(&content, &wanted, now).with_context(|| secret.clone())? {
-                    Verdict::Complete => return Ok(format!("{secret} is complete")),
-                    Verdict::Renew(reason) => {
-                        let renewed = secret::renew(&content, &wanted, now);
-                        let renewed = renewed.with_context(|| secret.clone())?;
-                        let patch = json!({
-                            "metadata": { "resourceVersion": existing.metadata.resource_version },
-                            "data": encode(&renewed),
-                        });
-                        let changed = api.patch(Resource::Secrets, name, &patch).await;
-                        changed.map(|()| format!("renewed the certificate in {secret}: {reason}"))
-                    }
-                }
+                let mut changes = secret::additions(&content);
+                let done =
+                    match secret::check(&content, &wanted, now).with_context(|| secret.clone())? {
+                        Verdict::Complete if changes.is_empty() => {
+                            return Ok(format!("{secret} is complete"));
+                        }
+                        Verdict::Complete => format!("added a metrics key to {secret}"),
+                        Verdict::Renew(reason) => {
+                            changes.extend(
+                                secret::renew(&content, &wanted, now)
+                                    .with_context(|| secret.clone())?,
+                            );
+                            format!("renewed the certificate in {secret}: {reason}")
+                        }
+                    };
+                let patch = json!({
+                    "metadata": { "resourceVersion": existing.metadata.resource_version },
+                    "data": encode(&changes),
+                });
+                api.patch(Resource::Secrets, name, &patch)
+                    .await
+                    .map(|()| done)
             }
         };
         match written {

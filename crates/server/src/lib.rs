@@ -13,15 +13,18 @@ pub mod args;
 mod banner;
 mod certificates;
 pub mod cluster_init;
+pub mod config_command;
 mod demo;
 mod dev_cluster;
 mod dev_command;
+mod generated_credentials;
 #[cfg(test)]
 mod generated_files;
 mod http_api;
 mod hub_change;
 pub mod invocation;
 pub mod kubernetes_credentials;
+mod node_file;
 mod other_clusters;
 pub mod recover_command;
 pub mod restore_command;

@@ -11,8 +11,8 @@ use longhaul_server::args::{
     Cli, ClusterCommand, Command, ConfigCommand, KubernetesCommand, VERSION,
 };
 use longhaul_server::{
-    cluster_init, invocation, kubernetes_credentials, recover_command, restore_command, run,
-    standby_command,
+    cluster_init, config_command, invocation, kubernetes_credentials, recover_command,
+    restore_command, run, standby_command,
 };
 use longhaul_types::build::{FULL_SPEED_ADVICE, IS_UNOPTIMIZED};
 use longhaul_types::excerpt;
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
     let code = match executed {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("longhaul: {error:#}");
+            eprintln!("longhaul: {}", longhaul_node::error_text(&error));
             ExitCode::FAILURE
         }
     };
@@ -131,17 +131,8 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Probe(args) => return probe::run(args),
         Command::Bench(args) => return longhaul_bench::run(args),
         Command::Config { command } => match command {
-            ConfigCommand::Check(config) => {
-                let problems = config.check()?;
-                if problems.is_empty() {
-                    print("the configuration is valid\n")?;
-                } else {
-                    let problems = problems.join("\n  ");
-                    print(&format!(
-                        "a node starts with this configuration, but\n  {problems}\n"
-                    ))?;
-                }
-            }
+            ConfigCommand::Check(config) => print(&config_command::check(&config)?)?,
+            ConfigCommand::KeepAccess(config) => print(&config_command::keep_access(&config)?)?,
             ConfigCommand::Show { origin, config } => {
                 print(&config.load()?.without_secrets().show(origin))?;
             }

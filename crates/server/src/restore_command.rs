@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
+use longhaul_auth::RevokeKind;
 use longhaul_backup::in_bucket::{Millis, Source, choose, find_all};
 use longhaul_backup::{self as backup, Place};
 use longhaul_bucket::{Bucket, Location};
@@ -58,6 +59,8 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
                 args.choice.check_for_directory()?;
                 let mut backup = Backup::verified(&backup::chosen(dir))?;
                 adapt(args, &mut backup.contents, &loaded, machine)?;
+                let keys = Some(ON_DEMAND);
+                disable_old_keys(args, &mut backup.contents, keys);
                 if let Some(url) = &config.backup.url.0 {
                     look_for_others(
                         &Bucket::open(url, &config.backup.access()),
@@ -68,13 +71,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
                 }
                 restore(&backup, args.partitions, config, machine).await?;
                 let origin = (&*backup.manifest.cluster.id, &*backup.manifest.taken_at);
-                Ok(summary(
-                    args,
-                    origin,
-                    &backup.contents,
-                    (OLD_KEYS, ""),
-                    config,
-                ))
+                Ok(summary(args, origin, &backup.contents, (keys, ""), config))
             }
             Place::Bucket(url) => from_bucket(url, args, &loaded, machine).await,
         }
@@ -91,7 +88,14 @@ async fn look_for_others(bucket: &Bucket, id: &str, args: &RestoreArgs) -> anyho
 
 const RENEW: &str = "if the cluster runs, `longhaul backup renew` uploads new bases, after which later times need no earlier object";
 
-const OLD_KEYS: &str = "as of the backup; revoke again what was revoked since";
+const ON_DEMAND: &str = "as of the backup";
+
+/// Disables the API keys if there is a reason why they may have been revoked since.
+fn disable_old_keys(args: &RestoreArgs, contents: &mut Contents, age: Option<&str>) {
+    if age.is_some() && !args.enable_keys {
+        contents.disable_keys();
+    }
+}
 
 async fn from_bucket(
     url: &Location,
@@ -111,10 +115,11 @@ async fn from_bucket(
     adapt(args, &mut replayed.contents, loaded, machine)?;
     let (cluster, single) = source.origin();
     let keys = match (replayed.has_old_keys, single) {
-        (true, _) => "not the newest, which are damaged; revoke again what was revoked lately",
-        (false, Some(_)) => OLD_KEYS,
-        (false, None) => "the newest in the bucket",
+        (true, _) => Some("not the newest, which are damaged"),
+        (false, Some(_)) => Some(ON_DEMAND),
+        (false, None) => None,
     };
+    disable_old_keys(args, &mut replayed.contents, keys);
     let mut notes = match replayed.open_activities {
         0 => String::new(),
         count => {
@@ -320,12 +325,12 @@ fn check_partitions(args: &RestoreArgs, backup: &Contents, loaded: &Loaded) -> a
     }
 }
 
-/// Returns what was restored, and what to do next. `notes` are the age of the keys, and further lines.
+/// Returns what was restored, and what to do next. `age` describes the keys unless they are the newest.
 fn summary(
     args: &RestoreArgs,
     (cluster, time): (&str, &str),
     contents: &Contents,
-    (age, notes): (&str, &str),
+    (age, notes): (Option<&str>, &str),
     config: &Config,
 ) -> String {
     let partitions = contents.map.count();
@@ -337,11 +342,20 @@ fn summary(
         None => "this backup has no API keys: recreate your applications' keys with `longhaul key create`".to_owned(),
         Some(commands) => {
             let count = |is_counted: fn(&&Command) -> bool| commands.iter().filter(is_counted).count();
-            format!(
-                "keys: {}, lock-outs: {}, {age}",
-                count(|it| matches!(it, Command::PutKey(_))),
-                count(|it| matches!(it, Command::Revoke(_))),
-            )
+            let revoked = |kind| commands.iter().filter(|it| matches!(it, Command::Revoke(it) if it.kind == kind)).count();
+            let (keys, lock_outs) = (count(|it| matches!(it, Command::PutKey(_))), revoked(RevokeKind::LockOut) - revoked(RevokeKind::LetIn));
+            let age = match age {
+                Some(age) => format!("{age}; {} again what was revoked since", if args.enable_keys { "revoke" } else { "lock out" }),
+                None => "the newest in the bucket".to_owned(),
+            };
+            let disabled = match count(|it| matches!(it, Command::PutKey(key) if key.disabled)) {
+                0 => String::new(),
+                count => format!(
+                    "\n{count} of the keys are disabled, because they may have been revoked since; enable each with `longhaul key enable NAME` \
+                     and the admin key, or restore with --enable-keys"
+                ),
+            };
+            format!("keys: {keys}, lock-outs: {lock_outs}, {age}{disabled}")
         }
     };
     let paused = match args.resume {

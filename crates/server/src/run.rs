@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use longhaul_config::{Config, Loaded};
+use longhaul_config::{Config, ListenTls, Loaded, Plaintext};
 use longhaul_gateway::ports::PlainGrpc;
 use longhaul_node::DataPlace;
 use longhaul_node::descriptors;
@@ -20,10 +20,10 @@ use tokio::time::timeout;
 
 use crate::args::{DevArgs, NodeArgs};
 use crate::banner::Banner;
-use crate::certificates;
 use crate::demo;
 use crate::dev_cluster;
 use crate::dev_command;
+use crate::generated_credentials::GeneratedCredentials;
 use crate::server::{LINGER, STOP_MARGIN, Server, ServerSetup};
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
@@ -54,11 +54,15 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
     };
     let authority = match args.tls {
         true => {
-            let (tls, authority) = certificates::for_development(&loaded.config.node.data_dir)?;
+            let generated = GeneratedCredentials::for_development(&std::path::absolute(
+                &loaded.config.node.data_dir,
+            )?);
+            // The SDK for JavaScript uses TLS only with a credential.
+            let tls = generated.certificate(&loaded.config, Plaintext::Accepted)?;
             loaded.set("listen.tls", "--tls", |config| {
-                config.listen.tls.0 = Some(tls)
+                config.listen.tls = ListenTls::Files(tls)
             });
-            Some(authority)
+            Some(generated.authority())
         }
         false => None,
     };
@@ -180,6 +184,8 @@ fn run(
         },
         expects_backup: !is_for_development,
         skips_time,
+        // A temporary server on a free port runs beside the main one, as for a benchmark.
+        writes_node_file: loaded.config.listen.grpc.port != 0,
         ..ServerSetup::of_process(loaded, data, plain_grpc)?
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()

@@ -20,7 +20,9 @@ use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_types::HubName;
 use tokio::time::{Instant, timeout_at};
 
+use crate::generated_credentials::GeneratedCredentials;
 use crate::http_api::{self, ServedApi};
+use crate::node_file;
 
 /// [`ServerSetup::linger`] of a server that runs as a process of its own.
 pub(crate) const LINGER: Duration = Duration::from_secs(3);
@@ -55,6 +57,8 @@ pub struct ServerSetup {
     pub expects_backup: bool,
     /// Whether task hubs have clocks that can run ahead. Only for a single node with temporary data.
     pub skips_time: bool,
+    /// Whether it is the node that commands on this machine connect to by default.
+    pub writes_node_file: bool,
 }
 
 impl ServerSetup {
@@ -77,6 +81,7 @@ impl ServerSetup {
             close_timeout: CLOSE_TIMEOUT,
             expects_backup: false,
             skips_time: false,
+            writes_node_file: false,
         })
     }
 }
@@ -104,7 +109,14 @@ impl Server {
         let (began, config, machine) = (Instant::now(), &setup.loaded.config, &setup.machine);
         let bound = BoundGateway::bind(config, setup.plain_grpc).await?;
         let mut data = setup.data.open(config, machine).await?;
+        let generated = GeneratedCredentials::in_data_dir(data.path());
+        let config = &generated.complete(config)?;
         let (mut gateway, endpoints) = bound.open(config, &data, machine, setup.metrics).await?;
+        // Metrics need their key while the node waits for its cluster, too.
+        gateway.gate.accept_generated(&generated.key_files())?;
+        if setup.writes_node_file {
+            node_file::write(config, &gateway.ports.grpc, &generated.key_files().admin);
+        }
 
         let mut components = Components::of(config, machine);
         components.partition.skips_time = setup.skips_time;
@@ -116,8 +128,12 @@ impl Server {
             readiness: &gateway.readiness,
         };
         let node = Node::start(node, &mut data, endpoints).await?;
-        let attached = formed_settings::check(&setup.loaded, &node.spec())
-            .and_then(|ignored| Ok((ignored, gateway.attach(config, &node, &data)?)));
+        let attached = formed_settings::check(&setup.loaded, &node.spec()).and_then(|ignored| {
+            let secret = config.is_clustered().then_some(node.spec().token_key);
+            generated.write_keys(config, secret.as_ref())?;
+            gateway.gate.accept_generated(&generated.key_files())?;
+            Ok((ignored, gateway.attach(config, &node, &data)?))
+        });
         let (ignored, service) = match attached {
             Ok(attached) => attached,
             Err(error) => {

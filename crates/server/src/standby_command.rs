@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use longhaul_cli::operate::print;
 use longhaul_config::Config;
+use longhaul_gateway::auth::Gate;
 use longhaul_gateway::standby_ports::StandbyPorts;
 use longhaul_node::standby::control::{Control, Promotion, Status};
 use longhaul_node::standby::{self, Origin};
@@ -13,10 +14,11 @@ use longhaul_telemetry::{logs, traces};
 use serde_json::json;
 
 use crate::args::{StandbyCommand, StandbyPlace, StandbyRunArgs};
+use crate::generated_credentials::GeneratedCredentials;
 use crate::restore_command::block_on;
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
-use crate::{other_clusters, run};
+use crate::{node_file, other_clusters, run};
 
 /// Runs `longhaul standby`. Must be called outside of any async runtime.
 ///
@@ -77,10 +79,16 @@ fn follow(args: &StandbyRunArgs) -> anyhow::Result<ExitCode> {
     };
     let is_promoted = block_on(async {
         let mut signals = StopSignals::listen()?;
-        let served = StandbyPorts::serve(config, metrics).await?;
+        let generated = GeneratedCredentials::in_data_dir(&config.node.data_dir);
+        let config = &generated.complete(config)?;
+        generated.write_keys(config, None)?;
+        let machine = Machine::of_process(config);
+        let gate = Gate::new(config.auth.clone(), machine.clock.clone())?;
+        gate.accept_generated(&generated.key_files())?;
+        let served = StandbyPorts::serve(config, gate, metrics).await?;
+        node_file::write(config, &served.ports.grpc, &generated.key_files().admin);
         tracing::info!(url = %args.url, grpc = %served.ports.grpc, "started as a standby");
         ServiceManager::of_process().started();
-        let machine = Machine::of_process(config);
         tokio::select! {
             promoted = standby::run(origin, config, &machine) => promoted.map(|()| true),
             signal = signals.next() => {

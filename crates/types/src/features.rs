@@ -205,6 +205,9 @@ features! {
          or a clock is corrected.";
     ReplicatedRetention: 9, Catalog, "store its retention settings",
         "Each node applies its own `[retention]` settings, and backups do not contain them.";
+    PortableTokens: 9, Catalog, "keep access tokens valid after a restore",
+        "After a restore, promotion or recovery, restart the applications that use access tokens. Otherwise they are rejected for up to \
+         an hour.";
     ScheduleQueues: 9, Catalog, "queue the runs of cron schedules",
         "New cron schedules get `--overlap skip`, and [`--overlap queue`](../develop/schedules.md#overlapping-runs) and `schedule \
          backfill` are unavailable. A schedule does not wait for a run that you rewind or restart.";

@@ -3,3 +3,5 @@ gateway:
   enabled: true
   parentRefs: [{ name: public, namespace: gateways, sectionName: https }]
   hostnames: [longhaul.example]
+# The proxy terminates TLS, and connects to the nodes without it.
+tls: { mode: optional }

@@ -20,3 +20,5 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-buffering: "off"
     nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
     nginx.ingress.kubernetes.io/proxy-body-size: "0"
+# The proxy terminates TLS, and connects to the nodes without it.
+tls: { mode: optional }

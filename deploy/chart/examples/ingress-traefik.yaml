@@ -11,3 +11,5 @@ service:
   annotations:
     # gRPC needs HTTP/2. The dashboard also supports it.
     traefik.ingress.kubernetes.io/service.serversscheme: h2c
+# The proxy terminates TLS, and connects to the nodes without it.
+tls: { mode: optional }

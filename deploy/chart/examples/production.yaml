@@ -1,4 +1,4 @@
-# Five nodes, each on its own machine, with TLS for all connections, backups and monitoring.
+# Five nodes, each on its own machine, with backups and monitoring.
 replicaCount: 5
 spread: hard
 persistence: { size: 100Gi, storageClass: fast }
@@ -10,7 +10,6 @@ config:
   hubs: { create: [orders, billing], on_code_mismatch: hold }
   retention: { default_after: 7days, failed_after: 90days }
 
-tls: { mode: required }
 # Only pods in these namespaces can connect.
 networkPolicy:
   enabled: true

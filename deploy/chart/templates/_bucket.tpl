@@ -30,6 +30,7 @@
   {{- with .at }}{{ $args = append $args (print "--at=" .) }}{{ end -}}
   {{- with .cluster }}{{ $args = append $args (print "--cluster=" .) }}{{ end -}}
   {{- if .resume }}{{ $args = append $args "--resume" }}{{ end -}}
+  {{- if .enableKeys }}{{ $args = append $args "--enable-keys" }}{{ end -}}
   {{- if .force }}{{ $args = append $args "--yes" }}{{ end -}}
   {{- toJson $args -}}
 {{- end -}}

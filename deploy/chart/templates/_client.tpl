@@ -2,9 +2,10 @@
        the Service; `encrypt` says whether to use TLS where a connection without it is possible, too. */}}
 {{- define "longhaul.client" -}}
 {{- $tls := .root.Values.tls -}}
+{{- $mode := include "longhaul.tlsMode" .root -}}
 - name: LONGHAUL_KEY_FILE
   value: /etc/longhaul/admin.key
-{{- if or (eq $tls.mode "required") (and .encrypt (eq $tls.mode "optional") (not $tls.secretName)) }}
+{{- if or (eq $mode "required") (and .encrypt (eq $mode "optional") (not $tls.secretName)) }}
 - name: LONGHAUL_ENDPOINT
   value: https://{{ ternary $tls.host .host (ne $tls.secretName "") }}:8080
 {{- if not $tls.secretName }}
@@ -17,6 +18,10 @@
 {{- else }}
 - name: LONGHAUL_ENDPOINT
   value: http://{{ .host }}:8080
+{{- if ne .host "localhost" }}
+- name: LONGHAUL_ALLOW_PLAINTEXT
+  value: "true"
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -22,7 +22,10 @@
 {{- /* The configuration file of the nodes: that of the chart, with the settings of .Values.config on top. */}}
 {{- define "longhaul.config" -}}
 {{- $files := "/etc/longhaul" -}}
-{{- $auth := dict "anonymous" .Values.auth.anonymous "admin_key_file" (printf "%s/admin.key" $files) -}}
+{{- $access := include "longhaul.access" . | fromJson -}}
+{{- $auth := dict "anonymous" .Values.auth.anonymous "anonymous_metrics" $access.anonymousMetrics
+    "admin_key_file" (printf "%s/admin.key" $files) -}}
+{{- if include "longhaul.hasMetricsKey" . }}{{ $_ := set $auth "metrics_key_file" (printf "%s/metrics.key" $files) }}{{ end -}}
 {{- $grants := list -}}
 {{- with .Values.auth.kubernetes -}}
 {{- if .grants -}}
@@ -41,10 +44,10 @@
 {{- $any := ternary "[::]" "0.0.0.0" (default false .Values.ipv6) -}}
 {{- $listen := dict "grpc" (print $any ":8080") "peers" (print $any ":8081") "dashboard" (print $any ":8082")
     "metrics" (print $any ":9090") -}}
-{{- if ne .Values.tls.mode "none" -}}
+{{- if ne $access.tls "none" -}}
   {{- $certificate := ternary (printf "%s/clients" $files) $files (ne .Values.tls.secretName "") -}}
   {{- $_ := set $listen "tls" (dict "certificate" (printf "%s/tls.crt" $certificate) "key" (printf "%s/tls.key" $certificate)
-      "plaintext" (eq .Values.tls.mode "optional")) -}}
+      "plaintext" (eq $access.tls "optional")) -}}
 {{- end -}}
 {{- $nodes := dict "certificate" (printf "%s/tls.crt" $files) "key" (printf "%s/tls.key" $files)
     "authorities" (printf "%s/ca.crt" $files) "name" "nodes.longhaul" -}}
@@ -53,6 +56,9 @@
     "cluster" (dict "peers" (include "longhaul.peers" . | fromJsonArray) "tls" $nodes)
     "listen" $listen
     "auth" $auth -}}
+{{- if ne .Values.auth.anonymous "none" -}}
+  {{- $_ := set $config "dashboard" (dict "hosts" (include "longhaul.httpHosts" . | fromJsonArray)) -}}
+{{- end -}}
 {{- with include "longhaul.backupSettings" . | fromJson }}{{ $_ := set $config "backup" . }}{{ end -}}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) -}}
 {{- /* The grants for pods add to those of .Values.config. A merge would keep only one of the lists. */ -}}

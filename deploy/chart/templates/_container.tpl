@@ -42,7 +42,7 @@ securityContext: {{- include "longhaul.podSecurityContext" . | nindent 2 }}
 {{- define "longhaul.commandContainer" -}}
 image: {{ include "longhaul.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-# Only user 65532 may enter the working directory of the image.
+# Not every user may enter the working directory of the image.
 workingDir: /
 securityContext: {{- include "longhaul.securityContext" . | nindent 2 }}
 {{- end }}

@@ -33,7 +33,7 @@ metadata:
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $secret }} }
 subjects: [{ kind: ServiceAccount, name: {{ $secret }}, namespace: {{ .Release.Namespace }} }]
 ---
-# Creates the Secret with the certificate of the nodes and the first key, unless it exists. The Secret stays when the release
+# Creates the Secret with the certificate of the nodes and the first keys, unless it exists. The Secret stays when the release
 # is deleted, as the data does.
 apiVersion: batch/v1
 kind: Job

@@ -14,6 +14,10 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ .interval }}
+      {{- if include "longhaul.hasMetricsKey" $ }}
+      authorization:
+        credentials: { name: {{ include "longhaul.credentials" $ }}, key: metrics.key }
+      {{- end }}
       # The rules select this job. They tell releases apart by the labels `namespace` and `service`, which the operator adds.
       relabelings: [{ targetLabel: job, replacement: longhaul }]
 ---

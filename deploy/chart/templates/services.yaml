@@ -23,9 +23,9 @@ spec:
   {{- end }}
   selector: {{- include "longhaul.nodeSelector" . | nindent 4 }}
   ports:
-    - { name: grpc, port: 8080, targetPort: grpc{{ if ne .Values.tls.mode "required" }}, appProtocol: kubernetes.io/h2c{{ end }} }
+    - { name: grpc, port: 8080, targetPort: grpc{{ if ne (include "longhaul.tlsMode" .) "required" }}, appProtocol: kubernetes.io/h2c{{ end }} }
     - { name: dashboard, port: 8082, targetPort: dashboard }
-    {{- if and .Values.auth.kubernetes.grants (ne .Values.tls.mode "none") }}
+    {{- if and .Values.auth.kubernetes.grants (ne (include "longhaul.tlsMode" .) "none") }}
     # Pods exchange their tokens here. Azure's library for .NET does that only on this port.
     - { name: https, port: 443, targetPort: grpc }
     {{- end }}

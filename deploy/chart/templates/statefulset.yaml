@@ -94,6 +94,11 @@ spec:
                     - path: longhaul.toml
                       fieldRef: { fieldPath: "metadata.annotations['longhaul/config']" }
               {{- include "longhaul.clientFiles" . | nindent 14 }}
+              {{- if include "longhaul.hasMetricsKey" . }}
+              - secret:
+                  name: {{ include "longhaul.credentials" . }}
+                  items: [{ key: metrics.key, path: metrics.key }]
+              {{- end }}
               - secret:
                   name: {{ include "longhaul.certificate" . }}
                   items:

@@ -86,4 +86,6 @@ admin_key_file = "{self._admin_key}"
                                 headers={"authorization": f"Bearer {credential}"})
 
     def metrics(self) -> list[str]:
-        return requests.get(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=30).text.splitlines()
+        key = (self.data / "credentials" / "metrics.key").read_text().strip()
+        return requests.get(f"http://127.0.0.1:{self.metrics_port}/metrics", timeout=30,
+                            headers={"authorization": f"Bearer {key}"}).text.splitlines()

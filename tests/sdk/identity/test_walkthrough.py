@@ -91,7 +91,9 @@ class Node(ConfiguredServer):
 
     def calls(self, label: str) -> int:
         """Returns the number of calls with this label since the start."""
-        with urllib.request.urlopen(f"http://{self.host}:9090/metrics", timeout=5) as page:
+        key = self.data / "credentials" / "metrics.key"
+        headers = {"authorization": f"Bearer {key.read_text().strip()}"} if key.exists() else {}
+        with urllib.request.urlopen(urllib.request.Request(f"http://{self.host}:9090/metrics", headers=headers), timeout=5) as page:
             counts = re.findall(r"^longhaul_calls_total\{(.*)\} (\d+)$", page.read().decode(), re.MULTILINE)
         assert any(label in labels for labels, _ in counts), counts
         return sum(int(count) for labels, count in counts if label in labels)

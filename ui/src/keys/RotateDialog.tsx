@@ -1,12 +1,14 @@
 /** The dialog that replaces a key. */
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { useState } from "react";
-import type { NewKey } from "../api/types";
-import { change, path } from "../api/client";
-import { keys } from "../api/queries";
+import type { Key, NewKey } from "../api/types";
+import { change } from "../api/client";
+import { keys, session } from "../api/queries";
+import { signInWith } from "../api/signIn";
 import { command } from "../logic/cli";
 import { FormDialog } from "../parts/Dialog";
 import { ChoiceField } from "../parts/Field";
+import { pathOfKey } from "./paths";
 
 /** Periods in days. */
 const OVERLAPS = [
@@ -19,16 +21,23 @@ const OVERLAPS = [
 const DAY = 86_400;
 
 interface Props {
-  name: string;
+  old: Key;
   onCreated: (key: NewKey) => void;
   onClose: () => void;
 }
 
-export function RotateDialog({ name, onCreated, onClose }: Props) {
+export function RotateDialog({ old, onCreated, onClose }: Props) {
+  const { name } = old;
   const [days, setDays] = useState<(typeof OVERLAPS)[number][0]>("7");
   const client = useQueryClient();
   const rotate = useMutation({
-    mutationFn: () => change<NewKey>("POST", `${path("keys", name)}/rotate`, { overlapSeconds: Number(days) * DAY }),
+    mutationFn: async () => {
+      const isOwn = client.getQueryData(session.queryKey)?.subject === `the key ${name}`;
+      const key = await change<NewKey>("POST", `${pathOfKey(old)}/rotate`, { overlapSeconds: Number(days) * DAY });
+      // The session ends with the old key, and the sign-in page would cover the new one. A failure must not lose it either.
+      if (isOwn) await signInWith(key.secret, client).catch(() => {});
+      return key;
+    },
     onSuccess: (key) => {
       void client.invalidateQueries({ queryKey: keys.queryKey });
       onCreated(key);

@@ -2,10 +2,11 @@
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
 import { useMemo, useState } from "react";
 import type { Key, NewKey } from "../api/types";
-import { change, path } from "../api/client";
+import { change } from "../api/client";
 import { keys, session } from "../api/queries";
 import { KeyForm } from "../keys/KeyForm";
 import { LockOuts } from "../keys/LockOuts";
+import { pathOfKey } from "../keys/paths";
 import { RotateDialog } from "../keys/RotateDialog";
 import { command } from "../logic/cli";
 import { replaced } from "../logic/rights";
@@ -16,7 +17,8 @@ import { Dialog, FormDialog } from "../parts/Dialog";
 import { Loaded } from "../parts/ErrorNote";
 import { Time } from "../parts/Time";
 
-type Asked = "new" | "end" | { verb: "rotate" | "revoke"; name: string };
+type Verb = "enable" | "rotate" | "revoke";
+type Asked = "new" | "end" | { verb: Verb; key: Key };
 
 export function KeysPage() {
   const query = useQuery(keys);
@@ -24,7 +26,7 @@ export function KeysPage() {
   const [asked, setAsked] = useState<Asked>();
   const [created, setCreated] = useState<NewKey>();
   const old = useMemo(() => replaced(query.data?.items ?? []), [query.data]);
-  const columns = useMemo(() => keyColumns(old, (verb, name) => setAsked({ verb, name })), [old]);
+  const columns = useMemo(() => keyColumns(old, (verb, key) => setAsked({ verb, key })), [old]);
   const close = () => setAsked(undefined);
   const show = (key: NewKey) => {
     close();
@@ -71,15 +73,16 @@ export function KeysPage() {
       {asked === "new" && <KeyForm onCreated={show} onClose={close} />}
       {asked === "end" && <EndDialog onClose={close} />}
       {typeof asked === "object" && asked.verb === "rotate" && (
-        <RotateDialog name={asked.name} onCreated={show} onClose={close} />
+        <RotateDialog old={asked.key} onCreated={show} onClose={close} />
       )}
-      {typeof asked === "object" && asked.verb === "revoke" && <RevokeDialog name={asked.name} onClose={close} />}
+      {typeof asked === "object" && asked.verb === "revoke" && <RevokeDialog of={asked.key} onClose={close} />}
+      {typeof asked === "object" && asked.verb === "enable" && <EnableDialog of={asked.key} onClose={close} />}
       {created && <SecretDialog created={created} onClose={() => setCreated(undefined)} />}
     </>
   );
 }
 
-function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: string) => void): Column<Key>[] {
+function keyColumns(old: Set<string>, ask: (verb: Verb, key: Key) => void): Column<Key>[] {
   return [
     {
       id: "name",
@@ -88,7 +91,8 @@ function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: str
       value: (key) => key.name,
       cell: (key) => (
         <>
-          <strong>{key.name}</strong> <span className="faint mono">lh_{key.id}…</span>
+          <strong>{key.name}</strong> <span className="faint mono">lh_{key.id}…</span>{" "}
+          {key.disabled && <span className="tag">disabled</span>}
         </>
       ),
     },
@@ -114,13 +118,13 @@ function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: str
       cell: (key) => {
         if (old.has(key.id)) return <span className="faint">replaced</span>;
         const reason = key.ofFile ? "This key comes from auth.keys_file, and can only be changed there." : undefined;
-        const button = (verb: "rotate" | "revoke", title: string) => (
+        const button = (verb: Verb, title: string) => (
           <ChangeButton
             needs={{ right: "own" }}
             tone="plain"
             tiny
             reason={reason}
-            onClick={() => ask(verb, key.name)}
+            onClick={() => ask(verb, key)}
             aria-label={`${title} ${key.name}`}
           >
             {title}
@@ -128,7 +132,7 @@ function keyColumns(old: Set<string>, ask: (verb: "rotate" | "revoke", name: str
         );
         return (
           <>
-            {button("rotate", "Rotate")}
+            {key.disabled ? button("enable", "Enable") : button("rotate", "Rotate")}
             {button("revoke", "Revoke")}
           </>
         );
@@ -155,15 +159,38 @@ function SecretDialog({ created, onClose }: { created: NewKey; onClose: () => vo
   );
 }
 
-function RevokeDialog({ name, onClose }: { name: string; onClose: () => void }) {
+/** Returns a change of the keys. Once it has succeeded, the list is read again. */
+function useKeyChange(send: () => Promise<void>, onDone: () => void) {
   const client = useQueryClient();
-  const revoke = useMutation({
-    mutationFn: () => change<void>("DELETE", path("keys", name)),
+  return useMutation({
+    mutationFn: send,
     onSuccess: () => {
       void client.invalidateQueries({ queryKey: keys.queryKey });
-      onClose();
+      onDone();
     },
   });
+}
+
+function EnableDialog({ of, onClose }: { of: Key; onClose: () => void }) {
+  const enable = useKeyChange(() => change("POST", `${pathOfKey(of)}/enable`), onClose);
+  return (
+    <FormDialog
+      title={<span className="wrap">{`Enable ${of.name}`}</span>}
+      verb="Enable"
+      busy={enable.isPending}
+      error={enable.error}
+      command={command("key enable", [of.name])}
+      onSubmit={() => enable.mutate()}
+      onClose={onClose}
+    >
+      <p>A restore disabled this API key. Enable it only if it was not revoked after the backup was taken.</p>
+    </FormDialog>
+  );
+}
+
+function RevokeDialog({ of, onClose }: { of: Key; onClose: () => void }) {
+  const { name } = of;
+  const revoke = useKeyChange(() => change("DELETE", pathOfKey(of)), onClose);
   return (
     <FormDialog
       title={<span className="wrap">{`Revoke ${name}`}</span>}

@@ -2,7 +2,7 @@
 import { useMutation, useQueryClient } from "@tanstack/react-query";
 import { type FormEvent, useState } from "react";
 import { change, withQuery } from "../api/client";
-import { session } from "../api/queries";
+import { signInWith } from "../api/signIn";
 import { Button } from "../parts/Button";
 import { ErrorNote } from "../parts/ErrorNote";
 import { TextField } from "../parts/Field";
@@ -11,18 +11,8 @@ export function SignInForm({ issuer, onDone }: { issuer: string | undefined; onD
   const [key, setKey] = useState("");
   const client = useQueryClient();
   const signIn = useMutation({
-    mutationFn: async () => {
-      await change<void>("POST", "/session", { key: key.trim() });
-      // An answer that was on its way before the sign-in would not name the user.
-      await client.cancelQueries({ queryKey: session.queryKey });
-      const caller = await client.fetchQuery({ ...session, staleTime: 0 });
-      if (caller.subject === undefined)
-        throw new Error(caller.problem ?? "The key is correct, but your browser has not kept the session cookie.");
-    },
-    onSuccess: () => {
-      void client.invalidateQueries();
-      onDone?.();
-    },
+    mutationFn: () => signInWith(key.trim(), client),
+    onSuccess: () => onDone?.(),
   });
   const submit = (event: FormEvent) => {
     event.preventDefault();

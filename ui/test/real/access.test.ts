@@ -245,6 +245,25 @@ test("the page for keys", async () => {
   await close();
 });
 
+test("rotating your own key without an overlap shows the new key and keeps you signed in", async () => {
+  keys.leaked = await newKey("leaked", "admin", []);
+  const { page, close } = await openAs("leaked", "/keys");
+  await page.getByRole("button", { name: "Rotate leaked" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("The old key stays valid").selectOption("0");
+  await dialog.getByRole("button", { name: "Rotate" }).click();
+  await dialog.getByRole("heading", { name: "The key leaked" }).waitFor();
+  const secret = await dialog.locator(".command code").innerText();
+  const statusWith = async (key: string) =>
+    (await fetch(`${world.server.url}/api/v1/keys`, { headers: { authorization: `Bearer ${key}` } })).status;
+  expect([await statusWith(keys.leaked), await statusWith(secret)]).toEqual([401, 200]);
+  await dialog.getByRole("button", { name: "Done" }).click();
+  await page.reload();
+  await page.getByRole("group", { name: "Account" }).getByText("the key leaked").waitFor();
+  await ask("DELETE", "/keys/leaked", {});
+  await close();
+});
+
 /** The browser itself logs refused requests. */
 const unexpected = (complaints: string[]) => complaints.filter((it) => !/status of 40[13]/.test(it));
 

@@ -12,7 +12,8 @@ use crate::{
     file_tree::{self, FileTree},
 };
 
-const CONFIGURATION: &str = "etc/longhaul/longhaul.toml";
+/// `postinst` copies this file to `/etc`. As a conffile, dpkg would replace it with other defaults, and scripts could not edit it.
+const CONFIGURATION: &str = "usr/share/longhaul/longhaul.toml";
 const DOCUMENTATION: &str = "usr/share/doc/longhaul";
 
 /// Names of the libraries in the package `libc6`.
@@ -40,7 +41,6 @@ pub(super) fn pack(contents: &Contents) -> Result<Vec<u8>> {
     let files = files(contents)?;
     let mut control = FileTree::default();
     control.file("control", READABLE, fields(contents, files.size())?);
-    control.file("conffiles", READABLE, format!("/{CONFIGURATION}\n"));
     for script in SCRIPTS {
         let source = contents.source(&format!("deploy/package/debian/{script}"))?;
         control.file(script, EXECUTABLE, source);
@@ -101,6 +101,7 @@ fn files(contents: &Contents) -> Result<FileTree> {
     ] {
         files.file(path, READABLE, contents.source(source)?);
     }
+    files.directory("etc/longhaul", EXECUTABLE, 0);
     let copyright = contents.licenses.as_str();
     files.file(&format!("{DOCUMENTATION}/copyright"), READABLE, copyright);
     Ok(files)

@@ -140,9 +140,10 @@ fn config(arch: Arch, layer: &str) -> Value {
         "config": {
             "User": format!("{USER}:{USER}"),
             "ExposedPorts": { "8080/tcp": {}, "8082/tcp": {} },
-            "Env": ["PATH=/usr/bin"],
+            // With these, every command listens where published ports arrive, and the health check finds the node.
+            "Env": ["PATH=/usr/bin", "LONGHAUL_DEFAULT_HOST=0.0.0.0", format!("LONGHAUL_NODE_FILE={DATA}/.node.json")],
             "Entrypoint": ["longhaul"],
-            "Cmd": ["dev", "--host", "0.0.0.0"],
+            "Cmd": ["dev"],
             "WorkingDir": DATA,
             "Volumes": { (DATA): {} },
             "Labels": labels(),

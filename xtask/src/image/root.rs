@@ -19,9 +19,13 @@ pub(super) const USER: u32 = 65532;
 /// The working directory. `longhaul dev` and `longhaul server` keep their data below it unless they are told otherwise.
 pub(super) const DATA: &str = "/data";
 
+/// Mount points. A new volume gets the owner of its mount point, or belongs to root if the image has none.
+const VOLUMES: [&str; 3] = [DATA, "/backups", "/config"];
+
 const EXECUTABLE: u32 = 0o755;
 const READABLE: u32 = 0o644;
-const PRIVATE: u32 = 0o700;
+/// Engines run a user that the image does not know in the group of root.
+const PRIVATE: u32 = 0o770;
 const SHARED: u32 = 0o1777;
 
 /// Collects the files of the image.
@@ -60,7 +64,9 @@ pub(super) fn files(checkout: &Path, binary: &ReleaseBinary) -> Result<FileTree>
         READABLE,
         authorities::pem(),
     );
-    files.directory(DATA.trim_start_matches('/'), PRIVATE, USER);
+    for volume in VOLUMES {
+        files.directory(volume.trim_start_matches('/'), PRIVATE, USER);
+    }
     files.directory("tmp", SHARED, 0);
     Ok(files)
 }

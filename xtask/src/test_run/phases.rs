@@ -49,7 +49,7 @@ pub(super) const PHASES: &[Phase] = &[
             "tests/sdk/java/pom.xml"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
         .inputs(&["deploy/proxy/", "crates/gateway/", "tests/sdk/identity/", PYTHON_SUPPORT]),
-    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(69)
+    suite("buckets", Waits, "continuous backup, restore, standby and recovery, with S3 and Azure", &["tests/buckets/run.sh"]).needs(PYTHON).checks(74)
         .inputs(&["crates/backup/", "crates/bucket/", "crates/cron/", "crates/recovery/", "crates/admin/src/backup", "crates/cli/src/operate/backup/",
             "crates/node/src/backup", "crates/node/src/recover", "crates/node/src/restore", "crates/node/src/standby", "crates/node/src/seal.rs",
             "crates/server/src/other_clusters.rs", "crates/server/src/recover_command.rs", "crates/server/src/restore_command.rs", "crates/server/src/standby_command.rs",
@@ -67,15 +67,15 @@ pub(super) const PHASES: &[Phase] = &[
             "tests/sdk/go/replay_worker/", "tests/sdk/javascript/support/sdk.mjs", "tests/sdk/dotnet/Scenarios.csproj", PYTHON_SUPPORT]),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(32)
         .inputs(&["docs/start/quickstart.md", "docs/develop/", "crates/cli/src/manage/", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/", PYTHON_SUPPORT]),
-    suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(27)
+    suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(31)
         .inputs(&["crates/auth/", "crates/gateway/", "crates/http-client/", "docs/operate/issuers.md", "docs/operate/security.md", PYTHON_SUPPORT]),
-    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(19)
+    suite("install", Waits, "the archive, the Debian package and the image", &["tests/install/run.sh"]).needs(PYTHON).checks(22)
         .inputs(&["xtask/src/", "xtask/licenses/", "deploy/package/", "deploy/compose", "config/", "crates/server/src/", "Dockerfile", "docs/start/install.md",
             "docs/operate/audit.md", "docs/operate/cluster.md", "docs/operate/backups.md", "docs/operate/restoring.md", PYTHON_SUPPORT]),
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(4)
         .inputs(&["crates/http-api/src/agent.rs", "crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.
-    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(105)
+    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(109)
         .inputs(&["deploy/chart/", "tests/install/binary.sh", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),

@@ -1,7 +1,7 @@
 //! The HTTP routes.
 
 use super::{
-    ADD_EVENTS, ANY_ROLE, NUMBERS, OBSERVE, PUBLIC, QUEUES, READ, Rule, SIGN_IN, SIGN_OUT, START,
+    ADD_EVENTS, ANY_ROLE, DIAGNOSE, NUMBERS, OBSERVE, PUBLIC, READ, Rule, SIGN_IN, SIGN_OUT, START,
     configure, manage, operate, own, pause, start,
 };
 
@@ -59,6 +59,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/keys", own("list")),
     ("POST", "/api/v1/keys", own("create")),
     ("POST", "/api/v1/keys/{name}/rotate", own("rotate")),
+    ("POST", "/api/v1/keys/{name}/enable", own("enable")),
     ("DELETE", "/api/v1/keys/{name}", own("revoke")),
     ("DELETE", "/api/v1/sessions", own("end all sessions")),
     ("GET", "/api/v1/lock-outs", own("list")),
@@ -88,9 +89,9 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     // Task queues.
     ("POST", "/api/v1/hubs/{hub}/pause", pause("pause")),
     ("POST", "/api/v1/hubs/{hub}/resume", pause("resume")),
-    ("GET", "/api/v1/hubs/{hub}/queues", QUEUES),
+    ("GET", "/api/v1/hubs/{hub}/queues", DIAGNOSE),
     ("POST", "/api/v1/hubs/{hub}/queues", configure("apply")),
-    ("GET", "/api/v1/hubs/{hub}/queues/{name}", QUEUES),
+    ("GET", "/api/v1/hubs/{hub}/queues/{name}", DIAGNOSE),
     (
         "POST",
         "/api/v1/hubs/{hub}/queues/{name}",
@@ -111,8 +112,8 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/queues/{name}/resume",
         pause("resume"),
     ),
-    ("GET", "/api/v1/hubs/{hub}/queues/{name}/series", QUEUES),
-    ("GET", "/api/v1/hubs/{hub}/queues/{name}/tenants", READ),
+    ("GET", "/api/v1/hubs/{hub}/queues/{name}/series", DIAGNOSE),
+    ("GET", "/api/v1/hubs/{hub}/queues/{name}/tenants", DIAGNOSE),
     // Orchestrations.
     ("GET", "/api/v1/hubs/{hub}/orchestrations", READ),
     ("POST", "/api/v1/hubs/{hub}/orchestrations", START),
@@ -123,9 +124,13 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/orchestrations/{id}/payloads/{payload}",
         READ,
     ),
-    ("GET", "/api/v1/hubs/{hub}/breakdown", READ),
-    ("GET", "/api/v1/hubs/{hub}/attention", READ),
-    ("GET", "/api/v1/hubs/{hub}/orchestrations/{id}/why", READ),
+    ("GET", "/api/v1/hubs/{hub}/breakdown", DIAGNOSE),
+    ("GET", "/api/v1/hubs/{hub}/attention", DIAGNOSE),
+    (
+        "GET",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/why",
+        DIAGNOSE,
+    ),
     (
         "GET",
         "/api/v1/hubs/{hub}/orchestrations/{id}/completion",
@@ -242,7 +247,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}/entities", READ),
     ("GET", "/api/v1/hubs/{hub}/entities/{id}", READ),
     ("GET", "/api/v1/hubs/{hub}/entities/{id}/state", READ),
-    ("GET", "/api/v1/hubs/{hub}/entities/{id}/why", READ),
+    ("GET", "/api/v1/hubs/{hub}/entities/{id}/why", DIAGNOSE),
     ("POST", "/api/v1/hubs/{hub}/entities/{id}/signal", START),
     ("POST", "/api/v1/hubs/{hub}/entities/clean", manage("clean")),
     (
@@ -268,7 +273,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         start("send a message"),
     ),
     ("GET", "/api/v1/hubs/{hub}/cron-preview", READ),
-    ("GET", "/api/v1/hubs/{hub}/schedules", READ),
+    ("GET", "/api/v1/hubs/{hub}/schedules", DIAGNOSE),
     ("POST", "/api/v1/hubs/{hub}/schedules", manage("create")),
     (
         "POST",
@@ -290,7 +295,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
         "/api/v1/hubs/{hub}/schedules/{id}/backfill/cancel",
         manage("cancel the backfill"),
     ),
-    ("GET", "/api/v1/hubs/{hub}/schedules/{id}", READ),
+    ("GET", "/api/v1/hubs/{hub}/schedules/{id}", DIAGNOSE),
     (
         "POST",
         "/api/v1/hubs/{hub}/schedules/{id}/pause",

@@ -1,7 +1,9 @@
 //! `longhaul debug`: collects diagnostics and changes the log level of a node.
 
 use clap::Subcommand;
-use longhaul_http_types::{HubList, LogLevel, encoded};
+use longhaul_http_types::{About, BatchList, HubList, LogLevel, Overview, Redact, encoded};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::{Api, shown};
@@ -21,7 +23,7 @@ pub enum DebugCommand {
     ///
     /// The bundle covers the cluster (nodes, partitions, health and load), the node you connect to (configuration,
     /// metrics and recent warnings), and each task hub (instance counts, backlog, workers and batch jobs). It contains
-    /// no payloads or passwords. Instance IDs appear only in warnings and in the oldest work items.
+    /// no payloads, error messages, filters, reasons or secrets, but it does contain names and some instance IDs.
     Bundle(Target),
     /// Change the log level of the node at --endpoint until it restarts
     LogLevel {
@@ -75,10 +77,31 @@ async fn parts(api: &Api, path: &str, names: &[&str]) -> Map<String, Value> {
     let mut parts = Map::new();
     for name in names {
         let part = api.get(&format!("{path}/{name}"), &[]).await;
+        let part = part.and_then(|part| redacted(name, part));
         let part = part.unwrap_or_else(|failure| refusal(&failure));
         parts.insert((*name).to_owned(), part);
     }
     parts
+}
+
+/// Removes the secrets from a part, and the text that users or applications have written.
+fn redacted(name: &str, part: Value) -> Result<Value, Failure> {
+    fn changed<T: Serialize + DeserializeOwned>(
+        part: Value,
+        change: impl FnOnce(&mut T),
+    ) -> Result<Value, Failure> {
+        // The error could quote the part.
+        let mut part =
+            serde_json::from_value(part).map_err(|_| Failure::failed("unexpected response"))?;
+        change(&mut part);
+        Ok(json!(part))
+    }
+    match name {
+        "about" => changed(part, |it: &mut About| it.trace_url = None),
+        "overview" => changed(part, Overview::redact),
+        "batches" => changed(part, |it: &mut BatchList| it.items.redact()),
+        _ => Ok(part),
+    }
 }
 
 fn refusal(failure: &Failure) -> Value {

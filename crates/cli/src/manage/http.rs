@@ -142,6 +142,17 @@ impl Api {
         self.call(Method::POST, path, Some(json(body))).await
     }
 
+    /// Sends `POST path` with JSON, for a route that answers with no content.
+    pub(crate) async fn post_without_answer(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<(), Failure> {
+        self.send(Method::POST, path, Some(json(body)))
+            .await
+            .map(drop)
+    }
+
     /// Sends `DELETE path` with JSON.
     pub async fn delete(&self, path: &str, body: &impl Serialize) -> Result<(), Failure> {
         let answer = self.send(Method::DELETE, path, Some(json(body))).await?;

@@ -67,6 +67,14 @@ pub enum KeyCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Enable an API key that a restore has disabled
+    Enable {
+        /// API key name
+        name: String,
+        /// The server
+        #[command(flatten)]
+        target: Target,
+    },
     /// Revoke an API key and immediately disconnect clients that use it
     Revoke {
         /// API key name
@@ -125,6 +133,14 @@ pub(super) async fn execute(
             let created = Api::open(&target)?.post(&path, &rotation).await?;
             show_secret(session, target.output, &created)?;
         }
+        KeyCommand::Enable { name, target } => {
+            let path = format!("{KEYS}/{}/enable", encoded(&name));
+            Api::open(&target)?
+                .post_without_answer(&path, &json!({}))
+                .await?;
+            let told = || format!("{name}: enabled");
+            session.print(target.output, told, || json!({ "name": name }))?;
+        }
         KeyCommand::Revoke { name, target } => {
             let path = format!("{KEYS}/{}", encoded(&name));
             Api::open(&target)?.delete(&path, &json!({})).await?;
@@ -172,7 +188,10 @@ fn list(keys: &[Key], clock: &Clock) -> Document {
         vec![
             key.name.clone(),
             key.id.clone(),
-            key.role.clone(),
+            match key.disabled {
+                Some(true) => format!("{} (disabled)", key.role),
+                _ => key.role.clone(),
+            },
             or_dash(
                 Some(key.hubs.join(", "))
                     .filter(|it| !it.is_empty())

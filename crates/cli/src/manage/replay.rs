@@ -61,6 +61,10 @@ pub struct ReplayArgs {
     #[arg(long)]
     allow_changed_input: bool,
 
+    /// Print the old and new values of changed inputs, which can contain real data [default: only the names of the fields]
+    #[arg(long)]
+    show_inputs: bool,
+
     /// Exit with 0 if there are no histories to check or save
     #[arg(long)]
     allow_empty: bool,
@@ -138,7 +142,7 @@ impl ReplayArgs {
             }
             session.tell(said);
         }
-        let (report, source) = match self.from.as_ref().or(self.save.as_ref()) {
+        let (mut report, source) = match self.from.as_ref().or(self.save.as_ref()) {
             Some(dir) => (
                 self.check_saved(dir, running, session).await?,
                 Source::TaskHub,
@@ -147,6 +151,9 @@ impl ReplayArgs {
         };
         // Ends the program.
         *running = None;
+        if self.show_inputs {
+            report.show_inputs();
+        }
         let policy = Policy {
             fails_on_warnings: self.strict,
             allows_changed_input: self.allow_changed_input,

@@ -7,9 +7,10 @@ use prost::Message;
 
 use super::{
     DecodeFault, array, decode, hub_name, hubs::set_hub, hubs::set_hub_message, ids, keys::key,
-    keys::key_id, keys::key_message, keys::revoke, keys::revoke_message, move_message, move_of,
-    needed, nodes, numbers, partition, partition_count, partitions, queues, retention,
-    state::member_state, state::member_state_message,
+    keys::key_id, keys::key_message, keys::predecessor, keys::predecessor_message, keys::revoke,
+    keys::revoke_message, move_message, move_of, needed, nodes, numbers, partition,
+    partition_count, partitions, queues, retention, state::member_state,
+    state::member_state_message,
 };
 use crate::catalog::{Addresses, ClusterSpec, Command, Join, Split};
 use crate::meta::RequestId;
@@ -110,6 +111,7 @@ fn command_message(command: &Command) -> proto::Command {
         Command::DeleteHub(name) => Kind::DeleteHub(name.as_str().to_owned()),
         Command::ForgetHub(hub) => Kind::ForgetHub(hub.0),
         Command::PutKey(key) => Kind::PutKey(key_message(key)),
+        Command::AddPredecessor(it) => Kind::AddPredecessor(predecessor_message(it)),
         Command::RemoveKey(id) => Kind::RemoveKey(id.as_str().to_owned()),
         Command::EndSessions(since) => Kind::EndSessions(*since),
         Command::RaiseProtocol(version) => Kind::RaiseProtocol(*version),
@@ -183,6 +185,7 @@ fn command(message: proto::Command) -> Result<Command, DecodeFault> {
         Kind::DeleteHub(name) => Command::DeleteHub(hub_name(&name)?),
         Kind::ForgetHub(hub) => Command::ForgetHub(HubId(hub)),
         Kind::PutKey(message) => Command::PutKey(key(message)?),
+        Kind::AddPredecessor(message) => Command::AddPredecessor(predecessor(&message)?),
         Kind::RemoveKey(id) => Command::RemoveKey(key_id(id)?),
         Kind::EndSessions(since) => Command::EndSessions(since),
         Kind::RaiseProtocol(version) => Command::RaiseProtocol(version),

@@ -1,7 +1,8 @@
 //! Keys with which programs and people sign in, and revocations.
 
 use longhaul_auth::{
-    HubPattern, KeyHash, KeyId, KeyRecord, Principal, Revocation, Revoke, RevokeKind, Role,
+    HubPattern, KeyHash, KeyId, KeyRecord, Predecessor, Principal, Revocation, Revoke, RevokeKind,
+    Role,
 };
 use longhaul_proto::cluster::v1 as proto;
 
@@ -11,7 +12,13 @@ pub(super) fn key_message(key: &KeyRecord) -> proto::Key {
     proto::Key {
         id: key.id.as_str().to_owned(),
         name: key.name.clone(),
-        hash: key.hash.0.to_vec().into(),
+        hash: if key.disabled {
+            vec![0; 32]
+        } else {
+            key.hash.0.to_vec()
+        }
+        .into(),
+        disabled_hash: key.disabled.then(|| key.hash.0.to_vec().into()),
         role: key.role.name().to_owned(),
         hubs: key.hubs.iter().map(ToString::to_string).collect(),
         created: key.created,
@@ -29,11 +36,29 @@ pub(super) fn key(message: proto::Key) -> Result<KeyRecord, DecodeFault> {
     Ok(KeyRecord {
         id: key_id(message.id)?,
         name: message.name,
-        hash: KeyHash(array("the hash of a key", &message.hash)?),
+        hash: KeyHash(array(
+            "the hash of a key",
+            message.disabled_hash.as_ref().unwrap_or(&message.hash),
+        )?),
+        disabled: message.disabled_hash.is_some(),
         role,
         hubs: hubs.map_err(|error| DecodeFault::new("the task hubs of a key", error))?,
         created: message.created,
         expires: message.expires,
+    })
+}
+
+pub(super) fn predecessor_message(predecessor: &Predecessor) -> proto::Predecessor {
+    proto::Predecessor {
+        public_key: predecessor.public_key.to_vec().into(),
+        until: predecessor.until,
+    }
+}
+
+pub(super) fn predecessor(message: &proto::Predecessor) -> Result<Predecessor, DecodeFault> {
+    Ok(Predecessor {
+        public_key: array("the public key of a predecessor", &message.public_key)?,
+        until: message.until,
     })
 }
 

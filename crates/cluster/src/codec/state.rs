@@ -15,7 +15,7 @@ use super::{
     decode,
     hubs::{hubs, hubs_message},
     ids,
-    keys::{key, key_message, revocation, revocation_message},
+    keys::{key, key_message, predecessor, predecessor_message, revocation, revocation_message},
     move_message, move_of, needed, nodes,
     reply::{reply, reply_message},
     retention::{rules, rules_message},
@@ -131,6 +131,12 @@ fn catalog_message(catalog: &Catalog) -> proto::Catalog {
         plans: catalog.plans.iter().map(plan_message).collect(),
         keys: catalog.keys.by_id.values().map(key_message).collect(),
         sessions_since: catalog.keys.sessions_since,
+        predecessors: catalog
+            .keys
+            .predecessors
+            .iter()
+            .map(predecessor_message)
+            .collect(),
         protocol: catalog.protocol,
         retention: catalog
             .retention
@@ -175,6 +181,11 @@ fn catalog(message: proto::Catalog) -> Result<Catalog, DecodeFault> {
         keys: Keys {
             by_id: keys.collect::<Result<_, DecodeFault>>()?,
             sessions_since: message.sessions_since,
+            predecessors: message
+                .predecessors
+                .iter()
+                .map(predecessor)
+                .collect::<Result<_, _>>()?,
             revocations: longhaul_auth::Revocations(
                 message
                     .revocations

@@ -435,7 +435,11 @@ fn any_command() -> impl Strategy<Value = Command> {
         any_hub().prop_map(Command::RecreateHub),
         any_hub().prop_map(Command::DeleteHub),
         any::<u32>().prop_map(|hub| Command::ForgetHub(HubId(hub))),
-        any_key().prop_map(Command::PutKey),
+        (any_key(), any::<bool>())
+            .prop_map(|(key, disabled)| Command::PutKey(KeyRecord { disabled, ..key })),
+        (any::<[u8; 32]>(), option::of(any::<u64>())).prop_map(|(public_key, until)| {
+            Command::AddPredecessor(longhaul_auth::Predecessor { public_key, until })
+        }),
         any_key().prop_map(|key| Command::RemoveKey(key.id)),
         any::<u64>().prop_map(Command::EndSessions),
         (any_hub(), any_setting()).prop_map(|(name, setting)| Command::SetHub(name, setting)),

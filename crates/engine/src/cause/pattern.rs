@@ -113,6 +113,12 @@ impl Pattern {
         shortened(&joined(&self.kind, &message))
     }
 
+    /// Returns the type of the error; empty if the SDK has not passed it on.
+    #[must_use]
+    pub fn kind(&self) -> &str {
+        &self.kind
+    }
+
     /// Returns the id of the errors that differ from this one only in values that are not kept.
     #[must_use]
     pub fn id(&self, kept: Kept) -> CauseId {

@@ -82,14 +82,24 @@ impl NodeAccounts {
         .await
     }
 
-    /// Returns the keys of the cluster with this name.
+    /// Returns the keys of the cluster with this name. Without any, the ID of a key stands for its name, because browsers cannot put
+    /// every name into a path.
     fn named(&self, name: &str) -> Result<Vec<KeyRecord>, AccountError> {
         let catalog = self.meta.catalog();
         let catalog = catalog.borrow();
-        let keys = catalog
-            .iter()
-            .flat_map(|catalog| catalog.keys.all().values());
-        let named: Vec<KeyRecord> = keys.filter(|key| key.name == name).cloned().collect();
+        let keys = || {
+            catalog
+                .iter()
+                .flat_map(|catalog| catalog.keys.all().values())
+        };
+        let meant = keys()
+            .find(|key| key.name == name)
+            .or_else(|| keys().find(|key| key.id.as_str() == name));
+        let named = Vec::from_iter(
+            keys()
+                .filter(|key| meant.is_some_and(|it| it.name == key.name))
+                .cloned(),
+        );
         match named.is_empty() {
             true => Err(AccountError::NotFound(format!(
                 "there is no API key named {name}; keys in auth.keys_file can only be changed there"
@@ -132,6 +142,11 @@ fn record(new: &NewKey, creation: KeyCreation, now: u64) -> Result<KeyRecord, Ac
             "an API key name must have 1 to {NAME_CHARS_MAX} characters"
         )));
     }
+    if matches!(name, "." | "..") {
+        return Err(invalid(format!(
+            "an API key cannot be named {name}, because URLs cannot contain that name"
+        )));
+    }
     let role: Role = creation
         .role
         .parse()
@@ -160,6 +175,7 @@ fn described(key: &KeyRecord, of_file: bool) -> api::Key {
         created_at: (key.created > 0).then(|| time(key.created)),
         expires_at: key.expires.map(time),
         of_file: of_file.then_some(true),
+        disabled: key.disabled.then_some(true),
     }
 }
 
@@ -446,7 +462,7 @@ impl Accounts for NodeAccounts {
             // The new key lives as long as the old one was meant to.
             let lifetime = newest.expires.map(|it| it.saturating_sub(newest.created));
             let expires = lifetime.map(|lifetime| now + lifetime);
-            let record = new.record(&name, newest.role, newest.hubs.clone(), now, expires);
+            let record = new.record(&newest.name, newest.role, newest.hubs.clone(), now, expires);
             let created = self.put(new, record).await?;
             let last = now.saturating_add(overlap_seconds);
             for mut key in old {
@@ -462,6 +478,20 @@ impl Accounts for NodeAccounts {
         async move {
             for key in self.named(&name)? {
                 self.change(Command::RemoveKey(key.id)).await?;
+            }
+            Ok(())
+        }
+        .boxed()
+    }
+
+    fn enable_key(&self, name: String) -> BoxFuture<'_, Result<(), AccountError>> {
+        async move {
+            for key in self.named(&name)?.into_iter().filter(|it| it.disabled) {
+                self.change(Command::PutKey(KeyRecord {
+                    disabled: false,
+                    ..key
+                }))
+                .await?;
             }
             Ok(())
         }

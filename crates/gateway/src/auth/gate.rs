@@ -1,6 +1,7 @@
 //! Finds out who a caller is, and which rights it has.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -26,7 +27,8 @@ use super::audit::AuditLog;
 use super::issuers::{Issuer, Issuers};
 use super::limits::Limits;
 use super::presented::Presented;
-use super::rules::{Rules, Sources};
+use super::rejected_workers::RejectedWorkers;
+use super::rules::{GeneratedKeys, Rules, Sources};
 use super::streams::{Rejections, Renewals};
 use super::tokens::{PREFIX as TOKEN_PREFIX, Tokens};
 
@@ -55,6 +57,7 @@ struct Inner {
     limits: Limits,
     renewals: Renewals,
     rejections: Rejections,
+    rejected_workers: RejectedWorkers,
     audit: AuditLog,
 }
 
@@ -96,11 +99,22 @@ impl Gate {
             limits: Limits::new(sources.settings().calls_per_second),
             renewals: Renewals::default(),
             rejections: Rejections::default(),
+            rejected_workers: RejectedWorkers::default(),
             audit,
             sources,
             clock,
         }));
         Ok(gate)
+    }
+
+    /// Accepts the keys in those of the files that exist, unless the configuration names others.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub fn accept_generated(&self, files: &GeneratedKeys) -> anyhow::Result<()> {
+        self.0.sources.add_generated(files)?;
+        self.refresh();
+        Ok(())
     }
 
     /// Accepts the keys of the cluster from now on, and its tokens. Keeps everything up to date until the handle is dropped.
@@ -190,9 +204,24 @@ impl Gate {
         changes
     }
 
-    /// Returns the problems with issuers, for the health of the cluster.
+    /// Returns the problems with issuers and workers, for the health of the cluster.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.0.issuers.findings()
+        [
+            self.0.issuers.findings(),
+            self.0.rejected_workers.findings(self.now()),
+        ]
+        .concat()
+    }
+
+    /// Notes that a worker was rejected, or without a task hub that a request for an access token was.
+    pub(super) fn note_rejected(&self, hub: Option<&str>, client: IpAddr, reason: &str) {
+        self.0
+            .rejected_workers
+            .record(hub, client, reason, self.now());
+    }
+
+    pub(super) fn note_accepted(&self, hub: &str, client: IpAddr) {
+        self.0.rejected_workers.accepted(hub, client);
     }
 
     /// Counts a call against `auth.calls_per_second`.
@@ -335,11 +364,11 @@ impl Gate {
         }
         let rules = self.rules();
         let credential = if is_session {
-            self.of_proof(Derived::Session, text)?
+            self.of_proof(&rules, Derived::Session, text)?
         } else if text.starts_with(KEY_PREFIX) {
             self.of_key(&rules, text, &hash)?
         } else if text.starts_with(TOKEN_PREFIX) {
-            self.of_proof(Derived::AccessToken, text)?
+            self.of_proof(&rules, Derived::AccessToken, text)?
         } else {
             self.of_issuer(&rules, text, now)?
         };
@@ -402,6 +431,11 @@ impl Gate {
         let Some(key) = rules.policy.keys.get(&id).filter(|key| key.hash.is(hash)) else {
             // Before the node knows its cluster, it does not know all keys.
             self.tokens()?;
+            if rules.is_metrics_key(text) {
+                return Err(invalid(
+                    "this key can only read /metrics on the metrics port",
+                ));
+            }
             return Err(invalid(
                 "unknown API key: it was revoked, or belongs to another cluster",
             ));
@@ -412,8 +446,15 @@ impl Gate {
         }))
     }
 
-    fn of_proof(&self, derived: Derived, text: &str) -> Result<Credential, SignInError> {
+    fn of_proof(
+        &self,
+        rules: &Rules,
+        derived: Derived,
+        text: &str,
+    ) -> Result<Credential, SignInError> {
         let proof = self.tokens()?.open::<Proof>(derived.into(), text);
+        let inherited = || Tokens::open_inherited(text, rules.cluster_keys.predecessors());
+        let proof = proof.or_else(|| inherited().filter(|_| derived == Derived::AccessToken));
         let proof = proof.ok_or_else(|| invalid("this cluster has not issued this token"))?;
         Ok(proof.credential(derived))
     }
@@ -464,9 +505,9 @@ impl Gate {
         let proof = self.rules().policy.derive(caller, derived, now);
         let proof = proof.map_err(|error| invalid(error.to_string()))?;
         Ok(Issued {
-            token: self.tokens()?.seal(derived.into(), &proof),
             expires: proof.expires,
             seconds: proof.expires.saturating_sub(now),
+            token: self.tokens()?.issue(derived, proof),
         })
     }
 }

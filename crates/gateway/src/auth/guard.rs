@@ -23,7 +23,8 @@ use tonic::{Code, Status};
 
 use super::audit::{AuditedCall, Outcome};
 use super::presented::{Presented, Sessions};
-use super::requests::{Client, Origin};
+use super::rejected_workers::is_worker_call;
+use super::requests::{Client, NEEDS_TLS, Origin, Transport};
 use super::streams::{LongCallCredential, Sender, Worker};
 use super::{Gate, requests};
 use crate::grpc::{Answer, Peer, Services};
@@ -112,6 +113,10 @@ where
     type Future = Answer<S::Future>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
+        if self.0.peer.transport == Transport::PlainButNeedsTls {
+            self.0.note_rejected(&request, NEEDS_TLS);
+            return Answer::ready(requests::only_tls(&request).map(Body::new));
+        }
         if keda_calls::serves(request.uri().path()) && !keda_calls::has_message(&request) {
             let connection = self.clone();
             let answer = async move {
@@ -165,6 +170,15 @@ where
         self.guard.calls[credential as usize][usize::from(tls)].increment(1);
     }
 
+    /// Lets health checks report a worker that is turned away.
+    fn note_rejected(&self, request: &Request<Incoming>, reason: &str) {
+        let (path, client) = (request.uri().path(), self.peer.connection.client.ip());
+        if is_worker_call(path) || path == "/identity/token" {
+            let hub = is_worker_call(path).then(|| self.hub(request));
+            self.guard.gate.note_rejected(hub, client, reason);
+        }
+    }
+
     /// Returns the caller if the last call had the same credential, and no key has changed since.
     fn known(&self, header: Option<&HeaderValue>) -> Option<Arc<Caller>> {
         let gate = &self.guard.gate;
@@ -201,6 +215,7 @@ where
             }
             Err(error) => {
                 if let SignInError::Invalid(reason) = &error {
+                    self.note_rejected(&request, reason);
                     if is_answer(request.uri().path()) {
                         gate.rejections().record(self.sender(&request));
                     }
@@ -233,6 +248,7 @@ where
         let (path, hub) = (request.uri().path(), self.hub(&request));
         if !caller.permissions.permit(rule.needs, hub) {
             let status = refusal(path, &caller, rule.needs, hub);
+            self.note_rejected(&request, status.message());
             self.audited(&request, rule, Some(caller))
                 .end(Outcome::Refused(status.message().to_owned()));
             return Answer::ready(status.into_http());
@@ -243,6 +259,9 @@ where
             return Answer::ready(Status::resource_exhausted(reason).into_http());
         }
         let is_long = crate::long_calls::is_long(path) || keda_calls::is_stream(path);
+        if is_long && is_worker_call(path) {
+            gate.note_accepted(hub, self.peer.connection.client.ip());
+        }
         if is_long && (is_known || !gate.is_open()) {
             self.attach_credential(&mut request, rule.needs, &caller);
         }

@@ -152,6 +152,7 @@ async fn issue(
         Ok(_) => notes.object("sign in", "an access token".to_owned()),
         Err(SignInError::Invalid(reason)) => {
             notes.refused(reason.clone());
+            gate.note_rejected(None, client.address.ip(), reason);
             gate.limits().delay_after_failure(client.address.ip()).await;
         }
         Err(_) => {}

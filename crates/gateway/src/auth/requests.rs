@@ -20,6 +20,10 @@ use crate::tls::ClientCertificate;
 /// Tells browsers to use only TLS with this host for a week. Not longer, because it holds for all its ports.
 const STRICT_TRANSPORT: HeaderValue = HeaderValue::from_static("max-age=604800");
 
+/// The error for a client without TLS.
+pub(super) const NEEDS_TLS: &str = "this port needs TLS: use https:// instead of http://, and if the CA is private, trust its certificate; see \
+                                    https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md#trust-a-certificate";
+
 /// Maximum length of the text that is kept of `x-forwarded-for`.
 const FORWARDED_BYTES_MAX: usize = 64;
 
@@ -235,13 +239,12 @@ pub(crate) async fn need_tls(
 
 /// Returns the response for a client without TLS on a port that needs it.
 pub(crate) fn only_tls<B>(request: &axum::http::Request<B>) -> Response {
-    const MESSAGE: &str = "this port needs TLS: use https:// instead of http://";
     let headers = request.headers();
     let is_grpc = headers
         .get(header::CONTENT_TYPE)
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     if is_grpc {
-        return tonic::Status::failed_precondition(MESSAGE).into_http();
+        return tonic::Status::failed_precondition(NEEDS_TLS).into_http();
     }
     let host = headers
         .get(header::HOST)
@@ -250,8 +253,8 @@ pub(crate) fn only_tls<B>(request: &axum::http::Request<B>) -> Response {
     match host.filter(|_| request.method().is_safe()) {
         Some(host) => {
             let location = [(header::LOCATION, format!("https://{host}{path}"))];
-            (StatusCode::TEMPORARY_REDIRECT, location, MESSAGE).into_response()
+            (StatusCode::TEMPORARY_REDIRECT, location, NEEDS_TLS).into_response()
         }
-        None => (StatusCode::BAD_REQUEST, MESSAGE).into_response(),
+        None => (StatusCode::BAD_REQUEST, NEEDS_TLS).into_response(),
     }
 }

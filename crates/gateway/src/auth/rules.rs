@@ -1,11 +1,11 @@
 //! The policy in force: the configuration, the keys of the catalog, and the keys in files.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use longhaul_auth::{Caller, InvalidKey, KeyHash, KeyId, KeyRecord, Policy};
 use longhaul_cluster::catalog::Keys;
-use longhaul_config::{Anonymous, Auth};
+use longhaul_config::{Anonymous, Auth, OptionalFile};
 use longhaul_peer::{UnreadableFile, WatchedFiles};
 use serde::Deserialize;
 
@@ -17,14 +17,36 @@ pub(super) struct Rules {
     pub(super) policy: Policy,
     /// The keys in the catalog from which the policy was built.
     pub(super) cluster_keys: Keys,
-    pub(super) admin_key: Option<AdminKey>,
+    pub(super) admin_key: Option<FileKey>,
+    metrics_key: Option<FileKey>,
     /// The caller without a credential.
     pub(super) anonymous: Arc<Caller>,
 }
 
-/// The key in `auth.admin_key_file`.
+impl Rules {
+    pub(super) fn is_metrics_key(&self, key: &str) -> bool {
+        let hash = KeyHash::of(key.as_bytes());
+        self.metrics_key
+            .as_ref()
+            .is_some_and(|it| it.hash.is(&hash))
+    }
+}
+
+/// The files in which a node keeps the keys that its configuration does not name.
 #[derive(Clone, Debug)]
-pub(super) struct AdminKey {
+pub struct GeneratedKeys {
+    /// Instead of `auth.admin_key_file`.
+    pub admin: PathBuf,
+    /// Instead of `auth.metrics_key_file`.
+    pub metrics: PathBuf,
+}
+
+/// A file with one key. It may be set after the start.
+type KeyFile = OnceLock<Arc<WatchedFiles<FileKey, KeyFileError>>>;
+
+/// The key in such a file.
+#[derive(Clone, Debug)]
+pub(super) struct FileKey {
     pub(super) id: KeyId,
     pub(super) hash: KeyHash,
 }
@@ -32,7 +54,8 @@ pub(super) struct AdminKey {
 /// The sources of the rules, besides the catalog.
 pub(super) struct Sources {
     settings: Auth,
-    admin_key: Option<Arc<WatchedFiles<AdminKey, KeyFileError>>>,
+    admin_key: KeyFile,
+    metrics_key: KeyFile,
     keys: Option<Arc<WatchedFiles<Vec<KeyRecord>, KeyFileError>>>,
 }
 
@@ -62,13 +85,34 @@ impl Sources {
     /// # Errors
     /// [`KeyFileError`].
     pub(super) fn load(settings: Auth) -> Result<Self, KeyFileError> {
-        let admin_key = settings.admin_key_file.0.clone();
-        let keys = settings.keys_file.0.clone();
+        let configured = |file: &OptionalFile| {
+            let watched = file.0.clone().map(watch_key).transpose()?;
+            Ok::<_, KeyFileError>(watched.map_or_else(KeyFile::new, KeyFile::from))
+        };
         Ok(Self {
-            admin_key: admin_key.map(watch_admin_key).transpose()?,
-            keys: keys.map(watch_keys).transpose()?,
+            admin_key: configured(&settings.admin_key_file)?,
+            metrics_key: configured(&settings.metrics_key_file)?,
+            keys: settings.keys_file.0.clone().map(watch_keys).transpose()?,
             settings,
         })
+    }
+
+    /// Reads those of the files that exist, unless the configuration names others.
+    ///
+    /// # Errors
+    /// [`KeyFileError`].
+    pub(super) fn add_generated(&self, files: &GeneratedKeys) -> Result<(), KeyFileError> {
+        for (key, path) in [
+            (&self.admin_key, &files.admin),
+            (&self.metrics_key, &files.metrics),
+        ] {
+            if key.get().is_none() && path.exists() {
+                let watched = watch_key(path.clone())?;
+                key.get_or_init(|| watched);
+            }
+        }
+        self.refresh();
+        Ok(())
     }
 
     pub(super) fn settings(&self) -> &Auth {
@@ -79,7 +123,8 @@ impl Sources {
     /// content stays in force.
     pub(super) fn refresh(&self) -> bool {
         let refreshed = [
-            self.admin_key.as_ref().map(|it| it.refresh()),
+            self.admin_key.get().map(|it| it.refresh()),
+            self.metrics_key.get().map(|it| it.refresh()),
             self.keys.as_ref().map(|it| it.refresh()),
         ];
         let mut changed = false;
@@ -102,14 +147,11 @@ impl Sources {
             let of_file = file.current();
             all.extend(of_file.iter().map(|key| (key.id.clone(), key.clone())));
         }
-        let admin_key = self
-            .admin_key
-            .as_ref()
-            .map(|file| AdminKey::clone(&file.current()));
+        let [admin_key, metrics_key] = [&self.admin_key, &self.metrics_key]
+            .map(|file| Some(FileKey::clone(&file.get()?.current())));
         let policy = Policy {
             anonymous: match self.settings.anonymous {
-                // `decide` has replaced it by what applies.
-                Anonymous::Auto | Anonymous::Nothing => None,
+                Anonymous::Nothing => None,
                 Anonymous::As(role) => Some(role),
             },
             grants: self.settings.grants.0.clone(),
@@ -125,20 +167,19 @@ impl Sources {
             policy,
             cluster_keys: keys.clone(),
             admin_key,
+            metrics_key,
         }
     }
 }
 
-fn watch_admin_key(
-    path: PathBuf,
-) -> Result<Arc<WatchedFiles<AdminKey, KeyFileError>>, KeyFileError> {
+fn watch_key(path: PathBuf) -> Result<Arc<WatchedFiles<FileKey, KeyFileError>>, KeyFileError> {
     WatchedFiles::load(vec![path.clone()], move |contents| {
         check_permissions(&path)?;
         let key = String::from_utf8_lossy(&contents[0]);
         let key = key.trim();
         let id = KeyId::of_key(key).map_err(|error| KeyFileError::NoKey(path.clone(), error))?;
         let hash = KeyHash::of(key.as_bytes());
-        Ok(AdminKey { id, hash })
+        Ok(FileKey { id, hash })
     })
 }
 

@@ -4,13 +4,15 @@
 //! ```text
 //!   lt_ ‖ base64url of:  tag (16) ‖ content in JSON
 //! ```
+//!
+//! The content of an access token also has a signature, which a cluster that is restored from this one can check.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use longhaul_auth::Derived;
+use longhaul_auth::{Derived, Predecessor, Proof, TokenSigner};
 use longhaul_dispatch::TokenMac;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 /// The beginning of every token of this cluster.
 pub(super) const PREFIX: &str = "lt_";
@@ -33,8 +35,19 @@ impl From<Derived> for Purpose {
 }
 
 /// Creates and opens tokens.
-#[derive(Clone, Debug)]
-pub(super) struct Tokens([TokenMac; 3]);
+#[derive(Debug)]
+pub(super) struct Tokens {
+    macs: [TokenMac; 3],
+    signer: TokenSigner,
+}
+
+/// The content of an access token.
+#[derive(Serialize, Deserialize)]
+struct Signed {
+    #[serde(flatten)]
+    proof: Proof,
+    sig: String,
+}
 
 const TAG_BYTES: usize = 16;
 
@@ -42,13 +55,34 @@ impl Tokens {
     /// `key` is the cluster's key for tokens.
     pub(super) fn new(key: &[u8; 32]) -> Self {
         let purposes = ["access token", "session", "sign-in"];
-        Self(purposes.map(|purpose| TokenMac::new(key, purpose)))
+        Self {
+            macs: purposes.map(|purpose| TokenMac::new(key, purpose)),
+            signer: TokenSigner::new(key),
+        }
+    }
+
+    /// Creates an access token or a session.
+    pub(super) fn issue(&self, derived: Derived, proof: Proof) -> String {
+        match derived {
+            Derived::Session => self.seal(Purpose::Session, &proof),
+            Derived::AccessToken => {
+                let sig = self.signer.sign(&proof);
+                self.seal(Purpose::Access, &Signed { proof, sig })
+            }
+        }
+    }
+
+    /// Returns the content of an access token that one of these clusters has created.
+    pub(super) fn open_inherited(token: &str, predecessors: &[Predecessor]) -> Option<Proof> {
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let Signed { proof, sig } = serde_json::from_slice(bytes.get(TAG_BYTES..)?).ok()?;
+        predecessors.iter().find_map(|it| it.accept(&proof, &sig))
     }
 
     /// Creates a token.
     pub(super) fn seal(&self, purpose: Purpose, content: &impl Serialize) -> String {
         let content = serde_json::to_vec(content).expect("plain values");
-        let tag = self.0[purpose as usize].tag(&[&content]);
+        let tag = self.macs[purpose as usize].tag(&[&content]);
         format!(
             "{PREFIX}{}",
             URL_SAFE_NO_PAD.encode([&tag[..], &content].concat())
@@ -59,7 +93,7 @@ impl Tokens {
     pub(super) fn open<T: DeserializeOwned>(&self, purpose: Purpose, token: &str) -> Option<T> {
         let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
         let (tag, content) = bytes.split_first_chunk::<TAG_BYTES>()?;
-        match self.0[purpose as usize].fits(tag, &[content]) {
+        match self.macs[purpose as usize].fits(tag, &[content]) {
             true => serde_json::from_slice(content).ok(),
             false => None,
         }
@@ -68,9 +102,32 @@ impl Tokens {
 
 #[cfg(test)]
 mod tests {
-    use longhaul_auth::{Identity, Proof};
+    use longhaul_auth::Identity;
 
     use super::*;
+
+    #[test]
+    fn a_successor_opens_access_tokens_but_no_sessions() {
+        let claims = serde_json::from_str(r#"{"groups": ["b", "a"], "a": ["1"]}"#).expect("valid");
+        let proof = Proof {
+            identity: Identity::Token {
+                issuer: "corp".to_owned(),
+                subject: "ada".to_owned(),
+                name: None,
+                claims,
+            },
+            issued: 1,
+            expires: 2,
+        };
+        let tokens = Tokens::new(&[1; 32]);
+        let trusted = Vec::from_iter(tokens.signer.as_predecessor().replaced_at(1));
+        let [access, session] =
+            [Derived::AccessToken, Derived::Session].map(|it| tokens.issue(it, proof.clone()));
+        assert_eq!(tokens.open(Purpose::Access, &access), Some(proof.clone()));
+        assert_eq!(Tokens::open_inherited(&access, &trusted), Some(proof));
+        assert_eq!(Tokens::open_inherited(&access, &[]), None);
+        assert_eq!(Tokens::open_inherited(&session, &trusted), None);
+    }
 
     #[test]
     fn tokens_count_for_one_purpose_and_one_cluster() {

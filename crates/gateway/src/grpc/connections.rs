@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
 use super::liveness::{Acknowledging, Heard, Lost, OnResponsiveness};
-use crate::auth::requests::{Transport, only_tls};
+use crate::auth::requests::Transport;
 use crate::long_calls::is_long;
 use crate::tls::{Begins, ClientCertificate, ClientTls};
 use crate::wrong_port::Reminder;
@@ -386,7 +386,7 @@ where
             };
             let served = async {
                 immediate?;
-                match ClientTls::begins(tls.as_ref(), first) {
+                match ClientTls::begins(tls.as_ref(), connection.client.ip(), first) {
                     Begins::Plain => serving.serve(stream, service(Transport::Plain, None)).await,
                     Begins::WithTls(tls) => {
                         let (stream, certificate) = tls.accept(stream).await?;
@@ -396,10 +396,9 @@ where
                             .await
                     }
                     Begins::MustUseTls => {
-                        let refuse = |request: Request<Incoming>| async move {
-                            Ok::<_, Infallible>(only_tls(&request).map(Body::new))
-                        };
-                        serving.serve(stream, service_fn(refuse)).await
+                        serving
+                            .serve(stream, service(Transport::PlainButNeedsTls, None))
+                            .await
                     }
                     Begins::HasNoTls => {
                         plain.remind_of_tls();

@@ -72,7 +72,7 @@ impl Listener for HttpListener {
                 (room, stream, address) = accepting => match &self.tls {
                     None => return (Connection::plain(stream, Transport::Plain, room), address),
                     Some(tls) => {
-                        let opening = open(stream, tls.clone(), room);
+                        let opening = open(stream, address, tls.clone(), room);
                         self.opening.spawn(async move { Some((opening.await?, address)) });
                     }
                 }
@@ -86,13 +86,18 @@ impl Listener for HttpListener {
 }
 
 /// Opens a connection on a port with TLS. Returns `None` if the client sends nothing, or the handshake fails.
-async fn open(stream: TcpStream, tls: ClientTls, room: OwnedSemaphorePermit) -> Option<Connection> {
+async fn open(
+    stream: TcpStream,
+    client: SocketAddr,
+    tls: ClientTls,
+    room: OwnedSemaphorePermit,
+) -> Option<Connection> {
     let mut first = [0];
     let peeked = tokio::time::timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await;
     if !matches!(peeked, Ok(Ok(1))) {
         return None;
     }
-    match ClientTls::begins(Some(&tls), first[0]) {
+    match ClientTls::begins(Some(&tls), client.ip(), first[0]) {
         Begins::WithTls(tls) => {
             let accepted = tls.accept(stream).await;
             let accepted =

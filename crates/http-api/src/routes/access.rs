@@ -126,6 +126,18 @@ fn described(key: &Key) -> String {
     format!("key {} ({}), role {}{hubs}", key.name, key.id, key.role)
 }
 
+/// Enables the API keys with the given name that a restore has disabled.
+#[utoipa::path(post, path = "/api/v1/keys/{name}/enable", tag = "access", params(("name" = String, Path)),
+    responses((status = 204)))]
+pub(super) async fn enable(
+    State(dashboard): State<Dashboard>,
+    Path(name): Path<String>,
+) -> Result<Done, Refusal> {
+    audit::notes().object("enable", format!("key {name}"));
+    dashboard.accounts().enable_key(name).await?;
+    Ok(Done)
+}
+
 /// Revokes all API keys with the given name, and closes their connections immediately.
 #[utoipa::path(delete, path = "/api/v1/keys/{name}", tag = "access", params(("name" = String, Path)),
     responses((status = 204)))]

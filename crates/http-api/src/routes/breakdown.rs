@@ -1,8 +1,9 @@
 //! Route that counts the instances that match a filter.
 
 use axum::extract::{Path, RawQuery, State};
+use longhaul_auth::Right;
 use longhaul_engine::search::Order;
-use longhaul_http_types::Breakdown;
+use longhaul_http_types::{Breakdown, Field};
 use longhaul_types::HubId;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -10,7 +11,9 @@ use utoipa::IntoParams;
 use super::orchestrations::filter;
 use super::{Answer, answer};
 use crate::breakdown::{CauseCounts, add_other_failed_steps, add_steps};
+use crate::filter::Filter;
 use crate::json::Query;
+use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
@@ -36,24 +39,44 @@ pub(super) struct Parameters {
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Breakdown)))]
 pub(super) async fn breakdown(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Breakdown> {
     let hub = dashboard.hub(&hub)?;
-    let age = parameters.age;
-    let counted = count(&dashboard, hub.id, parameters);
-    let breakdowns = dashboard.breakdowns();
-    answer(breakdowns.get_for((hub.id, asked), age, counted).await?)
+    let zone = parameters.zone.as_deref();
+    let filter = filter(&dashboard, parameters.q.as_deref(), parameters.root, zone)?;
+    if filter.terms.iter().any(|it| searches_payloads(it.field)) {
+        let permitted = caller.need(Right::Read, &hub.name);
+        permitted.map_err(|it| it.hint("leave out the terms that search payloads or errors"))?;
+    }
+    let counted = count(&dashboard, hub.id, filter);
+    let breakdown = dashboard
+        .breakdowns()
+        .get_for((hub.id, asked), parameters.age, counted);
+    answer(caller.shown(&hub.name, breakdown.await?))
 }
 
-async fn count(
-    dashboard: &Dashboard,
-    hub: HubId,
-    parameters: Parameters,
-) -> Result<Breakdown, Refusal> {
-    let zone = parameters.zone.as_deref();
-    let filter = filter(dashboard, parameters.q.as_deref(), parameters.root, zone)?;
+/// Returns whether the number of matches would reveal something about payloads or error messages.
+fn searches_payloads(field: Field) -> bool {
+    match field {
+        Field::Error | Field::LastError | Field::Cause | Field::Custom | Field::Input => true,
+        Field::Id
+        | Field::Status
+        | Field::Name
+        | Field::Version
+        | Field::Tag
+        | Field::Created
+        | Field::Ended
+        | Field::Attention
+        | Field::Duration
+        | Field::Root
+        | Field::Parent => false,
+    }
+}
+
+async fn count(dashboard: &Dashboard, hub: HubId, filter: Filter) -> Result<Breakdown, Refusal> {
     let as_of = dashboard.now();
     let mut counts = CauseCounts::default();
     let reached = search::each(dashboard, hub, &filter, |view| counts.add(view)).await?;

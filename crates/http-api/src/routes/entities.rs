@@ -27,6 +27,7 @@ use super::orchestrations::input;
 use super::{Answer, answer};
 use crate::audit;
 use crate::json::{Body, OptionalBody, Query};
+use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render::{self, Cut};
 use crate::retry::{self, Timers};
@@ -204,10 +205,12 @@ fn only_failures(hub: &Hub, id: &InstanceId) -> Refusal {
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Why)))]
 pub(super) async fn why(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Why> {
     let hub = dashboard.hub(&hub)?;
-    answer(why::instance(&dashboard, &hub, entity_id(&id)?).await?)
+    let why = why::instance(&dashboard, &hub, entity_id(&id)?).await?;
+    answer(caller.shown(&hub.name, why))
 }
 
 /// Signals an entity. The entity is created if it does not exist.

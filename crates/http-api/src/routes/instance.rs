@@ -228,7 +228,7 @@ pub(super) async fn why(
         Err(refusal) if refusal.code() == ErrorCode::NotFound => {
             Err(wrong_hub::not_found(&dashboard, &caller, &hub, &key.id).await)
         }
-        explained => answer(explained?),
+        explained => answer(caller.shown(&hub.name, explained?)),
     }
 }
 

@@ -165,6 +165,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(access::end_all))
         .routes(routes!(access::keys, access::create))
         .routes(routes!(access::rotate))
+        .routes(routes!(access::enable))
         .routes(routes!(access::revoke))
         .routes(routes!(access::lock_outs, access::lock_out))
         .routes(routes!(access::let_in))

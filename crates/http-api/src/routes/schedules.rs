@@ -22,6 +22,7 @@ use crate::allowed_actions;
 use crate::audit;
 use crate::caller_trace::CallerTrace;
 use crate::json::{Body, Query};
+use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::schedule::listing::{self, Listing};
 use crate::schedule::lookup::{self, Entity};
@@ -81,6 +82,7 @@ pub(super) struct PreviewParameters {
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Page<Schedule>)))]
 pub(super) async fn list(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Page<Schedule>> {
@@ -92,7 +94,9 @@ pub(super) async fn list(
             .clamp(1, LIMIT_MAX),
         with_runs: parameters.runs == Some(true),
     };
-    answer(listing::page(&dashboard, &dashboard.hub(&hub)?, listing).await?)
+    let mut page = listing::page(&dashboard, &dashboard.hub(&hub)?, listing).await?;
+    page.items = caller.shown(&hub, page.items);
+    answer(page)
 }
 
 /// Returns a schedule and its most recent runs. All routes for one schedule also accept its entity
@@ -101,6 +105,7 @@ pub(super) async fn list(
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Schedule)))]
 pub(super) async fn get(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Schedule> {
     let hub = dashboard.hub(&hub)?;
@@ -116,7 +121,7 @@ pub(super) async fn get(
     }
     let _permit = dashboard.budget().take().await?;
     schedule.runs = Some(runs::recent(&dashboard, hub.id, stored, Extent::Detailed).await?);
-    answer(schedule)
+    answer(caller.shown(&hub.name, schedule))
 }
 
 /// Validates a cron expression and returns its next run times, without creating a schedule.

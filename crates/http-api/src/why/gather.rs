@@ -53,6 +53,7 @@ pub(crate) async fn instance(
     id: InstanceId,
 ) -> Result<Why, Refusal> {
     let mut why = with_causes(dashboard, hub, id.clone()).await?;
+    super::rejected_workers::add(&mut why, dashboard, &hub.name).await;
     let key = InstanceKey::new(hub.id, id);
     if !key.id.is_entity() {
         left_work::add(&mut why, dashboard, &hub.name, &key).await;

@@ -16,6 +16,7 @@ mod gather;
 mod left_work;
 mod limits;
 mod non_determinism;
+mod rejected_workers;
 mod steps;
 mod work;
 

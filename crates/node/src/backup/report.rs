@@ -96,7 +96,9 @@ fn damage(shared: &Shared) -> Vec<Finding> {
     }
     found.extend(unreadable_uploads(shared));
     let damage = shared.exchange.lock().result.damage.clone();
-    if !damage.is_empty() {
+    // A location that has never accepted an upload lacks objects too, but the failed requests explain that.
+    let was_never_written = safe_time(shared).0 == 0 && failure(shared).is_some();
+    if !damage.is_empty() && !was_never_written {
         let damage = Phrase::quote(damage);
         found.push(finding(
             Severity::Warning,
@@ -242,7 +244,7 @@ impl ContinuousBackup {
             warn(
                 FindingKind::BackupFailing,
                 phrase!("requests to {url} fail: {error}", url, error),
-                "check the object store, backup.credentials and backup.options; the cluster keeps running, and uploads later",
+                "check the directory or the object store, backup.credentials and backup.options; the cluster keeps running, and uploads later",
             );
         }
         if shared.owes_promotion.load(Ordering::Relaxed) {

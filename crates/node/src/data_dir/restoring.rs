@@ -15,7 +15,7 @@ use longhaul_cluster::durable_file::{DurableFile, FileError, Sync, failed};
 
 use super::identity::FILE_NAME as IDENTITY;
 use super::lock::{DirLock, FILE_NAME as LOCK};
-use super::{BEFORE_RECOVERY, DATA, OpenError, create};
+use super::{BEFORE_RECOVERY, CREDENTIALS, DATA, OpenError, create};
 
 /// The directory that is filled.
 pub(super) const DRAFT: &str = ".restoring";
@@ -38,7 +38,9 @@ impl Restoring {
     /// # Errors
     /// The directory has the data of a node, is in use, or cannot be written.
     pub(crate) fn begin(target: &Path) -> Result<Self, OpenError> {
-        create(target)?;
+        if !target.exists() {
+            create_for_owner(target)?;
+        }
         let lock = DirLock::take(target)?;
         if has_data(target) {
             return Err(OpenError::NotEmpty {
@@ -86,6 +88,20 @@ impl Restoring {
     }
 }
 
+/// Creates a data directory. If root does that in the directory of another user, such as the volume of a container, that user gets it.
+fn create_for_owner(target: &Path) -> Result<(), FileError> {
+    let target = std::path::absolute(target).map_err(failed("find", target))?;
+    let topmost = target.ancestors().take_while(|it| !it.exists()).last();
+    create(&target)?;
+    if let Some((topmost, above)) = topmost.and_then(|it| Some((it, it.parent()?)))
+        && rustix::process::geteuid().is_root()
+    {
+        let owner = fs::metadata(above).map_err(failed("read", above))?;
+        give(topmost, &owner).map_err(failed("change the owner of", topmost))?;
+    }
+    Ok(())
+}
+
 /// A directory that is removed when this is dropped, unless it is kept.
 pub(crate) struct Scratch(pub(crate) PathBuf);
 
@@ -111,7 +127,7 @@ pub(crate) fn move_aside(dir: &Path, kept: &str) -> Result<(), FileError> {
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     for entry in entries.map_err(failed("read", dir))? {
         let name = entry.file_name();
-        if ![MOVING, LOCK, "lost+found", kept]
+        if ![MOVING, LOCK, CREDENTIALS, "lost+found", kept]
             .iter()
             .any(|it| name == *it)
         {

@@ -235,7 +235,12 @@ fn add_hub(then: &mut Catalog, id: u32, later: &Catalog) -> anyhow::Result<()> {
 }
 
 fn with_keys_of(mut then: Catalog, newest: &Catalog) -> anyhow::Result<Catalog> {
-    let is_about_keys = |it: &Command| matches!(it, Command::PutKey(_) | Command::Revoke(_));
+    let is_about_keys = |it: &Command| {
+        matches!(
+            it,
+            Command::PutKey(_) | Command::Revoke(_) | Command::EndSessions(_)
+        )
+    };
     let mut commands = decode_commands(&then.keys_and_settings)?;
     commands.retain(|it| !is_about_keys(it));
     commands.extend(

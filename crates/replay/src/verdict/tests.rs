@@ -172,12 +172,22 @@ fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
 }
 
 #[test]
-fn a_changed_input_shows_the_old_and_new_values() {
+fn a_changed_input_keeps_its_values_out_of_the_details() {
     let found = findings("act:a:old", "act:a:new", "").remove(0);
-    assert_eq!(found.details, ["input of `a` changed: old → new"]);
+    assert_eq!(found.details, ["input of `a` changed"]);
+    assert_eq!(found.inputs.as_deref(), Some("old → new"));
+    assert_eq!(input_change(None, Some("[\n1]")), "(none) → [ 1]");
+}
+
+#[test]
+fn changed_fields_are_named_without_values_or_the_keys_of_maps() {
+    let old =
+        r#"{"size": 10, "same": 1, "items": [{"card": "4111"}], "by": {"jo@example.com": 1}}"#;
+    let new = r#"{"size": 20, "same": 1, "items": [{"card": "5500"}], "by": {"jo@example.com": 2}, "added": 1}"#;
+    let named = changed_fields("a", &[old, new].map(|it| serde_json::from_str(it).ok()));
     assert_eq!(
-        input_change("a", None, Some("[\n1]")),
-        "input of `a` changed: (none) → [ 1]"
+        named,
+        "input of `a` changed in added, by.*, items[].card, size"
     );
 }
 
@@ -186,8 +196,8 @@ fn long_inputs_are_cut_around_their_first_difference() {
     let [long, before, after] = [500, 40, 39].map(|count| "ä".repeat(count));
     let (old, new) = (format!("{long}1{long}"), format!("{long}2"));
     assert_eq!(
-        input_change("a", Some(&old), Some(&new)),
-        format!("input of `a` changed: …{before}1{after}… → …{before}2")
+        input_change(Some(&old), Some(&new)),
+        format!("…{before}1{after}… → …{before}2")
     );
 }
 

@@ -28,6 +28,10 @@ pub struct RestoreArgs {
     #[arg(long)]
     pub resume: bool,
 
+    /// Enable the API keys of an on-demand backup, including any that you have revoked since [default: disable them until `key enable`]
+    #[arg(long)]
+    pub enable_keys: bool,
+
     /// Skip the confirmation prompt, even if the original cluster or a successor may still be running
     #[arg(short, long)]
     pub yes: bool,

@@ -6,6 +6,7 @@
 //! | `ca.key` | its private key, with which certificates are renewed; nodes do not need it |
 //! | `tls.crt`, `tls.key` | certificate of the nodes, and its private key |
 //! | `admin.key` | first key to sign in with |
+//! | `metrics.key` | key with which Prometheus reads the metrics |
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +22,7 @@ use rustls::pki_types::{ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 
 use crate::certificates::{NODES_NAME, new_authority, of_node};
-use crate::cluster_init::new_admin_key;
+use crate::generated_credentials::random_key;
 
 /// The decoded values of a Secret.
 pub(super) type Content = BTreeMap<String, Vec<u8>>;
@@ -31,6 +32,7 @@ const AUTHORITY_KEY: &str = "ca.key";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 const ADMIN_KEY: &str = "admin.key";
+const METRICS_KEY: &str = "metrics.key";
 /// The keys that nodes need.
 const NEEDED: [&str; 4] = [AUTHORITY, CERTIFICATE, KEY, ADMIN_KEY];
 
@@ -70,9 +72,16 @@ pub(super) fn create(wanted: &Wanted, now: Duration) -> anyhow::Result<Content> 
     let mut put = |key: &str, value: String| content.insert(key.to_owned(), value.into_bytes());
     put(AUTHORITY, authority.pem());
     put(AUTHORITY_KEY, authority.key().serialize_pem());
-    put(ADMIN_KEY, format!("{}\n", new_admin_key()));
+    put(ADMIN_KEY, format!("{}\n", random_key()));
+    content.extend(additions(&content));
     verify(&content, now)?;
     Ok(content)
+}
+
+/// Returns the missing values that can be added without affecting any node.
+pub(super) fn additions(content: &Content) -> Content {
+    let key = (!content.contains_key(METRICS_KEY)).then(|| format!("{}\n", random_key()));
+    Content::from_iter(key.map(|it| (METRICS_KEY.to_owned(), it.into_bytes())))
 }
 
 /// Returns a new certificate of the same authority, and its key.

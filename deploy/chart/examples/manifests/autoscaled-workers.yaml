@@ -1,5 +1,5 @@
 # Workers that KEDA starts when there is work and removes when there is none. Replace the image, then apply this file with
-# kubectl. docs/operate/autoscaling.md explains the trigger, and docs/operate/kubernetes.md shows how to create the API key.
+# kubectl. docs/operate/autoscaling.md explains the trigger, and docs/operate/kubernetes.md shows how to create the Secret `shop`.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: shop-workers }
@@ -16,11 +16,26 @@ spec:
           image: registry.example/shop-workers:1
           env:
             - name: DURABLE_TASK_SCHEDULER_CONNECTION_STRING
-              value: Endpoint=http://longhaul.default:8080;TaskHub=default;Authentication=ManagedIdentity
+              value: Endpoint=https://longhaul.default:8080;TaskHub=default;Authentication=ManagedIdentity
             - name: IDENTITY_ENDPOINT
-              value: http://longhaul.default:8080/identity/token
+              value: https://longhaul.default:8080/identity/token
             - name: IDENTITY_HEADER
               valueFrom: { secretKeyRef: { name: shop, key: key } }
+            # These are for Python. docs/operate/security.md lists the variables that other languages use to trust a CA.
+            - { name: GRPC_DEFAULT_SSL_ROOTS_FILE_PATH, value: /var/run/longhaul/ca.crt }
+            - { name: REQUESTS_CA_BUNDLE, value: /var/run/longhaul/ca.crt }
+          volumeMounts:
+            - { name: longhaul, mountPath: /var/run/longhaul, readOnly: true }
+      volumes:
+        - name: longhaul
+          secret: { secretName: shop, items: [{ key: ca.crt, path: ca.crt }] }
+---
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata: { name: longhaul }
+spec:
+  # With a CA certificate, KEDA connects over TLS.
+  secretTargetRef: [{ parameter: caCert, name: shop, key: ca.crt }]
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -32,6 +47,7 @@ spec:
   cooldownPeriod: 300
   triggers:
     - type: external-push
+      authenticationRef: { name: longhaul }
       metadata:
         scalerAddress: longhaul.default:8080
         taskhubName: default

@@ -34,7 +34,7 @@ def test_a_data_directory_of_a_released_version_goes_on(written: DataDirectory, 
 def test_a_backup_of_a_released_version_is_restored_and_goes_on(written: DataDirectory, tmp_path: Path):
     written.unpack(tmp_path)
     restored = tmp_path / "restored"
-    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", restored / "data", "--resume"], check=True)
+    subprocess.run([binary(), "restore", tmp_path / "backup", "--data", restored / "data", "--resume", "--enable-keys"], check=True)
     # Backups of 0.2.0 have no keys.
     keys = None if " 0.2.0" in written.described["made_by"] else written.described["keys"]
     _check_data(restored, {**written.described, "nodes": 1, "keys": keys})

@@ -286,6 +286,9 @@ class Node(ConfiguredServer):
     def run_as(self, program: Path, **environment: str) -> None:
         """Sets the program and its environment for the next start."""
         self.program = program
+        if program == binary():
+            # Earlier releases are open on loopback by default, and the first one does not know the setting.
+            environment = {"LONGHAUL_AUTH__ANONYMOUS": "admin", **environment}
         # Released builds contain the RocksDB library that they are linked with.
         beside = program.with_name("librocksdb.so").exists()
         self.environment = {"LD_LIBRARY_PATH": str(program.parent), **environment} if beside else environment

@@ -314,3 +314,36 @@ fn a_setting_that_is_ignored_once_the_cluster_is_formed_says_so() {
         }
     }
 }
+
+#[test]
+fn an_upgrade_writes_the_settings_that_the_check_advises_and_keeps_comments() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("a.toml");
+    let run = |command| {
+        let output = longhaul(&["config", command, "--config", path_text(&file)]).output();
+        let output = output.expect("runs");
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
+    };
+    for (old, settings) in [
+        ("", &["auth.anonymous = \"admin\""][..]),
+        (
+            "[auth]\nanonymous = 'auto'",
+            &["auth.anonymous = \"admin\""],
+        ),
+        (
+            "listen.grpc = '0.0.0.0:1'\nauth = { anonymous = 'none' }",
+            &["listen.tls = \"off\"", "auth.anonymous_metrics = true"],
+        ),
+    ] {
+        std::fs::write(&file, format!("# ours\n{old}\n")).expect("written");
+        for said in [run("check"), run("keep-access")] {
+            // The check rejects `auto` before it gives advice.
+            let has_all = settings.iter().all(|it| said.contains(it));
+            assert!(has_all || said.contains("\"auto\""), "{old}: {said}");
+        }
+        assert_eq!(run("check"), "the configuration is valid\n", "{old}");
+        assert_eq!(run("keep-access"), "", "{old}");
+        let written = std::fs::read_to_string(&file).expect("there");
+        assert!(written.contains("# ours\n"), "{written}");
+    }
+}

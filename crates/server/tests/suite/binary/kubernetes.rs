@@ -234,7 +234,14 @@ async fn credentials_are_created_once_and_renewed() {
     let keys: Vec<&str> = first.keys().map(String::as_str).collect();
     assert_eq!(
         keys,
-        ["admin.key", "ca.crt", "ca.key", "tls.crt", "tls.key"]
+        [
+            "admin.key",
+            "ca.crt",
+            "ca.key",
+            "metrics.key",
+            "tls.crt",
+            "tls.key"
+        ]
     );
 
     run(&[], 0, "is complete").await;

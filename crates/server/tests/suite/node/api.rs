@@ -454,11 +454,20 @@ async fn pages_of_other_sites_change_nothing() {
     let node = node.await.expect("starts");
     let (status, _) = post(&node, &path, json!({ "name": "Flow" })).await;
     assert_eq!(status, StatusCode::FORBIDDEN);
-    // Each port has its own rules: although the gRPC port is open to the network, the dashboard's port still checks
-    // names.
-    let response = send(dashboard_port(&node), Method::GET, &path, &reading, None).await;
-    assert_eq!(response.status(), StatusCode::FORBIDDEN);
-    let response = send(node.ports().grpc.port, Method::GET, &path, &reading, None).await;
+    // An open node checks names on a network address too, because a container's published port arrives there.
+    for port in [dashboard_port(&node), node.ports().grpc.port] {
+        let response = send(port, Method::GET, &path, &reading, None).await;
+        assert_eq!(response.status(), StatusCode::FORBIDDEN);
+    }
+    let of_container = [("host", "longhaul")];
+    let response = send(
+        node.ports().grpc.port,
+        Method::GET,
+        &path,
+        &of_container,
+        None,
+    )
+    .await;
     assert_eq!(response.status(), StatusCode::OK);
     node.stop().await;
 }

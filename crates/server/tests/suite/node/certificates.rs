@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use longhaul_config::{ClientTls, Tls};
+use longhaul_config::{ClientTls, ListenTls, Plaintext, Tls};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
@@ -51,10 +51,10 @@ async fn health_and_metrics_warn_of_each_certificate_until_it_is_replaced() {
     fs::write(&authorities, ours.pem()).expect("written");
     let node = start(&dir, |config| {
         let (certificate, key) = (of_clients.clone(), of_clients.clone());
-        config.listen.tls.0 = Some(ClientTls {
+        config.listen.tls = ListenTls::Files(ClientTls {
             certificate,
             key,
-            plaintext: true,
+            plaintext: Plaintext::Accepted,
         });
         let (certificate, key) = (of_nodes.clone(), of_nodes.clone());
         config.cluster.tls.0 = Some(Tls {
@@ -174,6 +174,7 @@ fn config_check_names_certificates_that_cannot_serve_their_purpose() {
             .env_clear();
         let output = check
             .env(format!("LONGHAUL_{section}__TLS"), files)
+            .env("LONGHAUL_AUTH__ANONYMOUS", "admin")
             .output()
             .expect("runs");
         let printed = String::from_utf8_lossy(&output.stdout);

@@ -138,7 +138,7 @@ fn accepted_common_options(entries: &[Entry<'_>], common: &[Entry<'_>]) -> Vec<E
     let described = names.map(|name| {
         let found = common
             .iter()
-            .find(|(_, entry)| entry.contains(&format!("{name} <")));
+            .find(|(_, entry)| entry.split_whitespace().take(2).any(|it| it == name));
         let (_, entry) = found.unwrap_or_else(|| panic!("the top-level help lacks {name}"));
         ("Options:", entry.clone())
     });

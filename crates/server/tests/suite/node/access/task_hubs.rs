@@ -110,7 +110,13 @@ async fn keys_lock_outs_and_settings_of_hubs_hold_after_a_restore() {
     );
     node.node.stop().await;
     let data = format!("--data={}", text(&dir.path().join("data")));
-    assert_eq!(typed(vec!["restore".into(), backup.clone(), data]).await, 0);
+    let restore = vec![
+        "restore".into(),
+        backup.clone(),
+        data,
+        "--enable-keys".into(),
+    ];
+    assert_eq!(typed(restore).await, 0);
     check(&Guarded::start_in(dir, |_| {}).await).await;
 
     let file = backups.path().join("keys-and-settings");

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use http::{Method, StatusCode};
 use longhaul_client::{Client, Code, Endpoint};
-use longhaul_config::{Anonymous, ClientTls, Config};
+use longhaul_config::{Anonymous, ClientTls, Config, ListenTls, Plaintext};
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use longhaul_server::server::Server;
 use rcgen::{
@@ -40,7 +40,7 @@ fn issue(dir: &Path, authority: &Authority) -> ClientTls {
     let tls = ClientTls {
         certificate: dir.join("server.pem"),
         key: dir.join("server.key"),
-        plaintext: false,
+        plaintext: Plaintext::Rejected,
     };
     fs::write(&tls.certificate, certificate.pem() + &authority.pem()).expect("written");
     fs::write(&tls.key, key.serialize_pem()).expect("written");
@@ -48,7 +48,7 @@ fn issue(dir: &Path, authority: &Authority) -> ClientTls {
 }
 
 async fn served(dir: &TempDir, tls: ClientTls) -> Server {
-    let change = |config: &mut Config| config.listen.tls.0 = Some(tls);
+    let change = |config: &mut Config| config.listen.tls = ListenTls::Files(tls);
     start(dir, change).await.expect("starts")
 }
 
@@ -84,7 +84,7 @@ async fn both_ports_need_tls_unless_plain_text_is_allowed() {
     let node = served(
         &dir,
         ClientTls {
-            plaintext: true,
+            plaintext: Plaintext::Accepted,
             ..tls
         },
     )
@@ -112,7 +112,7 @@ impl WithCertificates {
         let (tls, file) = (issue(dir.path(), &ours), dir.path().join("clients.pem"));
         fs::write(&file, trusted).expect("written");
         let node = start(&dir, |config| {
-            config.listen.tls.0 = Some(tls);
+            config.listen.tls = ListenTls::Files(tls);
             config.auth.anonymous = Anonymous::Nothing;
             config.auth.authorities.0 = Some(file);
             let grant = serde_json::json!({
@@ -258,11 +258,11 @@ async fn revoked_certificates_are_refused() {
 async fn examples_use_tls_and_sign_in() {
     let files = new_dir();
     let tls = ClientTls {
-        plaintext: true,
+        plaintext: Plaintext::Accepted,
         ..issue(files.path(), &authority())
     };
     let guarded = Guarded::start(|config| {
-        config.listen.tls.0 = Some(tls);
+        config.listen.tls = ListenTls::Files(tls);
         config.hubs.dynamic = false;
     })
     .await;
