@@ -94,7 +94,7 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
     def run(line: str) -> None:
         node.administer(*line.split(), "--hub", "orders")
 
-    run("queue set payments --orchestration * --tenant tag:customer --concurrency 10")
+    run("queue set payments --orchestrations * --tenant tag:customer --concurrency 10")
     for name, instance in zip([pay, order, insist, wait, wait, wait], [it for it in INSTANCES if it != "child"]):
         client.schedule_new_orchestration(name, input=MARK, instance_id=instance, tags={"customer": "acme"})
         client.wait_for_orchestration_start(instance)
@@ -102,13 +102,13 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
     for operation in "open", "close":
         client.signal_entity(EntityInstanceId("account", "a"), operation, MARK)
     run(f"instance suspend suspended --reason {MARK}")
-    run(f"instance terminate terminated --reason {MARK} --yes")
+    run(f"instance terminate terminated --reason {MARK}")
     run(f'schedule create nightly --orchestration pay --cron @daily --input "{MARK}"')
-    run("schedule trigger nightly")
+    run("schedule run nightly")
     for instance in "failed", "parent":
         client.wait_for_orchestration_completion(instance)
     job = node.call("POST", "hubs/orders/batches", node.admin_key,
-                    {"action": "terminate", "q": f"status:running tag:note={MARK}", "reason": MARK})
+                    {"action": "terminate", "q": f"status:running tag:note={MARK}", "reason": MARK, "confirm": "orders"})
     assert job.ok, job.text
     eventually(lambda: MARK in node.call("GET", "overview", node.admin_key).text, what="the failures in the overview")
 
