@@ -1,11 +1,12 @@
 """Applications keep their cached access tokens when another cluster takes over, and revoked keys stay revoked."""
 
 import json
+import shutil
 import urllib.request
 from pathlib import Path
 
 import pytest
-from rig import BackupNode, Rig, printed, start_all
+from rig import BackupNode, Rig, longhaul, printed, start_all
 
 
 def token_for(node: BackupNode, key: str) -> str:
@@ -76,3 +77,32 @@ def test_keys_of_an_on_demand_backup_and_their_tokens_work_once_they_are_enabled
     assert [new.accepts(it) for it in kept + revoked] == [bool(flags)] * 4
     new.ask("key", "enable", "kept", "--key-file", new.data / "credentials" / "admin.key")
     assert [new.accepts(it) for it in kept + revoked] == [True, True, bool(flags), bool(flags)]
+
+
+def test_a_standby_keeps_the_credentials_that_were_copied_from_a_single_server(rig: Rig):
+    settings = {**rig.bucket.settings, "auth.anonymous": "operator", "listen.tls": "{ plaintext = true }", "cluster.peers": ""}
+    old, new = rig.node("old", settings), rig.node("new", settings)
+    old.start().wait_safe()
+    shutil.copytree(old.data / "credentials", new.data / "credentials")
+    new.follow(rig.bucket)
+    old.ask("cluster", "seal", "--key-file", old.data / "credentials" / "admin.key")
+    new.standby("promote")
+    new.wait_healthy()
+    longhaul("key", "list", "--endpoint", f"https://{new.address}", "--ca", old.data / "credentials" / "ca.pem",
+             "--key-file", old.data / "credentials" / "admin.key")
+
+
+def test_a_second_restore_does_not_revive_a_key_that_the_first_copy_revoked(rig: Rig):
+    old = rig.backed_up("old")
+    key, _ = credentials_of(old, "shop")
+    old.wait_safe()
+    old_id = old.cluster_id()
+    old.kill()
+    first = rig.restored("first", rig.bucket, settings=rig.bucket.settings)
+    first.ask("key", "revoke", "shop")
+    first.wait_safe()
+    first.kill()
+    second = rig.node("second")
+    assert "1 of the keys are disabled" in printed(second.offline("restore", rig.bucket.url, "--cluster", old_id, "--yes"))
+    second.require_keys()
+    assert not second.accepts(key)

@@ -97,7 +97,8 @@ program() {
 program_is_told() { # ADVICE
     local output
     if output="$(program 2>&1)"; then return 1; fi
-    grep --fixed-strings "$1" <<<"$output"
+    echo "$output"
+    grep --quiet --fixed-strings "$1" <<<"$output"
 }
 
 # Waits for the server, and checks the result of an orchestration.
@@ -292,6 +293,8 @@ other_machines_need_tls() {
     on_machine cat ca.pem >"$scratch/ca.pem"
     endpoint=https://198.18.0.1:8080 orchestration_runs
     key="" endpoint=http://198.18.0.1:8080 program_is_told "https://"
+    endpoint=http://198.18.0.1:8080 program_is_told "IDENTITY_ENDPOINT: this port needs TLS"
+    { on_machine longhaul hub list --endpoint https://198.18.0.1:8080 2>&1 || true; } | grep -- --ca
     orchestration_runs
 }
 

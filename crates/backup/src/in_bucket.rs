@@ -40,7 +40,7 @@ pub use growing_log::GrowingLog;
 pub use inventory::{Inventory, InventoryStep};
 pub use longhaul_proto::backup::v1::{Base, Catalog, Segment, Slice};
 pub use millis::{CLOCK_SKEW, Millis};
-pub use other_clusters::{OtherCluster, other_cluster, seems_to_run};
+pub use other_clusters::{OtherCluster, other_cluster, seems_to_run, successor};
 pub use records::{Description, FORMAT, Promoted, Record, Sealed};
 pub use safe_time::SafeTime;
 pub use segments::{Segments, Selection};

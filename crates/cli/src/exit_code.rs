@@ -26,9 +26,16 @@ pub struct Failure {
     pub(crate) message: String,
 }
 
-/// The end of the message that no node answers.
-pub(crate) const NO_NODE_ADVICE: &str =
-    "; start a server with `longhaul dev`, or select one with --endpoint";
+/// Returns the end of the message that a connection has failed for this reason.
+pub(crate) fn connection_advice(reason: &str) -> &'static str {
+    if reason.contains("not valid for name") {
+        "; connect by one of those names, or add yours to the certificate: a generated one includes the names in dashboard.hosts"
+    } else if reason.contains("UnknownIssuer") {
+        "; pass the server's CA certificate with --ca or LONGHAUL_CA; a generated one is ca.pem, beside the server's admin.key"
+    } else {
+        "; start a server with `longhaul dev`, or select one with --endpoint"
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {

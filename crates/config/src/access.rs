@@ -35,7 +35,7 @@ impl Loaded {
                     && config.listen.tls == ListenTls::Auto
                     && config.generated_tls().is_some(),
                 Restriction {
-                    effect: "clients on other machines must use TLS, and trust the CA that the node generates",
+                    effect: "clients on other machines must use TLS",
                     key: "listen.tls",
                     lifted_by: "\"off\"",
                 },

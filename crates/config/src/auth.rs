@@ -80,7 +80,7 @@ impl Anonymous {
 
 impl Value for Anonymous {
     const EXPECTED: &'static str = "none to require authentication, admin to give everyone full access, or one of the roles reader, worker, client, contributor, \
-         maintainer and operator";
+         maintainer and operator; the former value auto meant admin on localhost";
 
     fn from_text(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {

@@ -10,9 +10,9 @@ use std::time::Duration;
 use anyhow::Context;
 use axum::Router;
 use futures::future::BoxFuture;
-use longhaul_config::Config;
+use longhaul_config::{Anonymous, Config};
 use longhaul_dispatch::WorkerStreams;
-use longhaul_http_api::{Connecting, LateApi};
+use longhaul_http_api::{AllowedHosts, Connecting, LateApi};
 use longhaul_node::Endpoints;
 use longhaul_node::Machine;
 use longhaul_node::data_dir::{DataDir, hex};
@@ -140,6 +140,10 @@ impl BoundGateway {
                 },
                 about: about(&ports, data, config, connecting),
                 api: LateApi::default(),
+                hosts: AllowedHosts::for_reading(
+                    &config.dashboard.hosts.0,
+                    config.auth.anonymous != Anonymous::Nothing,
+                ),
                 sign_in: auth::routes(&gate, machine.randomness.clone(), tls.clone()),
                 gate,
             };
@@ -163,6 +167,7 @@ impl BoundGateway {
                 api,
                 gate,
                 sign_in,
+                hosts: _,
             } = pages;
             let gateway = Gateway {
                 ports,

@@ -14,7 +14,7 @@ use axum::response::{Html, IntoResponse};
 use axum::routing::get;
 use futures::future::join_all;
 use listener::HttpListener;
-use longhaul_http_api::{Exposure, LateApi};
+use longhaul_http_api::{AllowedHosts, Exposure, LateApi, check_host};
 use longhaul_node::gauges::NodeGauges;
 use longhaul_node::readiness::Readiness;
 use longhaul_telemetry::metrics::MetricsPage;
@@ -38,6 +38,8 @@ pub(crate) struct Pages {
     pub(crate) about: About,
     /// The HTTP API, once the node serves.
     pub(crate) api: LateApi,
+    /// The names under which pages outside the API are served.
+    pub(crate) hosts: AllowedHosts,
     /// Signs callers in.
     pub(crate) gate: Gate,
     /// The routes for sign-in.
@@ -63,16 +65,21 @@ impl Metrics {
     }
 }
 
-/// Returns the routes of the probes alone, for the gRPC port. `/health` and `/ping` exist because Azure's emulator has
-/// them.
+/// The paths of the liveness probe. `/health` and `/ping` exist because Azure's emulator has them.
+const ALIVE: [&str; 4] = ["/healthz", "/health", "/ping", "/livez"];
+const READY: &str = "/readyz";
+
+pub(crate) fn is_probe(path: &str) -> bool {
+    path == READY || ALIVE.contains(&path)
+}
+
+/// Returns the routes of the probes alone, for the gRPC port.
 pub(crate) fn probes(readiness: Readiness) -> Router {
-    Router::new()
-        .route("/healthz", get(alive))
-        .route("/health", get(alive))
-        .route("/ping", get(alive))
-        .route("/livez", get(alive))
-        .route("/readyz", get(ready))
-        .with_state(readiness)
+    let routes = Router::new().route(READY, get(ready));
+    let routes = ALIVE
+        .iter()
+        .fold(routes, |routes, path| routes.route(path, get(alive)));
+    routes.with_state(readiness)
 }
 
 /// Returns the routes of the probes and `/metrics`, for the separate port. Probes need no credential.
@@ -91,6 +98,7 @@ pub(crate) fn dashboard_routes(pages: Pages, reach: Exposure) -> Router {
         .route("/status", get(status_page))
         .route("/metrics", get(metrics))
         .route_layer(from_fn(require))
+        .route_layer(from_fn_with_state((pages.hosts.clone(), reach), check_host))
         .with_state(pages.clone());
     let (about, readiness) = (pages.about.clone(), pages.readiness.clone());
     longhaul_http_api::pages(move || about.notice(readiness.is_ready()))

@@ -35,7 +35,8 @@ pub enum Exposure {
 }
 
 /// Decides which HTTP requests are allowed.
-pub(crate) struct AllowedHosts {
+#[derive(Clone, Debug)]
+pub struct AllowedHosts {
     /// Configured names of this server.
     hosts: Vec<String>,
     /// Whether a port on the network accepts every name.
@@ -52,14 +53,23 @@ const SESSION: &str = "/api/v1/session";
 
 impl AllowedHosts {
     pub(crate) fn new(settings: &Settings, about: &About) -> Self {
-        let (any, hosts): (Vec<_>, Vec<_>) =
-            settings.hosts.iter().cloned().partition(|it| it == "*");
         Self {
-            // A page under a foreign name gets no cookie, so only the permissions of anonymous callers are at stake.
-            accepts_any: !any.is_empty() || (hosts.is_empty() && !settings.allows_anonymous),
-            hosts,
             read_only: about.read_only,
             cluster_id: about.cluster_id.clone(),
+            ..Self::for_reading(&settings.hosts, settings.allows_anonymous)
+        }
+    }
+
+    /// Returns the rules for pages that change nothing. `hosts` is the setting `dashboard.hosts`.
+    #[must_use]
+    pub fn for_reading(hosts: &[String], allows_anonymous: bool) -> Self {
+        let (any, hosts): (Vec<_>, Vec<_>) = hosts.iter().cloned().partition(|it| it == "*");
+        Self {
+            // A page under a foreign name gets no cookie, so only the permissions of anonymous callers are at stake.
+            accepts_any: !any.is_empty() || (hosts.is_empty() && !allows_anonymous),
+            hosts,
+            read_only: true,
+            cluster_id: String::new(),
         }
     }
 
@@ -195,6 +205,18 @@ fn is_json(headers: &HeaderMap) -> bool {
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim();
     kind.eq_ignore_ascii_case("application/json")
+}
+
+/// Middleware for pages outside the API, which refuses unknown host names.
+pub async fn check_host(
+    State((allowed, reach)): State<(AllowedHosts, Exposure)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    match allowed.check_host(reach, host(request.uri(), request.headers()).as_ref()) {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => refusal.into_response(),
+    }
 }
 
 /// Middleware that refuses disallowed requests and adds security headers to every response.

@@ -54,7 +54,7 @@ mod versions;
 mod why;
 mod wrong_hub;
 
-pub use access::Exposure;
+pub use access::{AllowedHosts, Exposure, check_host};
 pub use accounts::{AccountError, Accounts, JobChange, OverTls};
 pub use assets::{has_pages, pages};
 pub use batches::run as run_jobs;

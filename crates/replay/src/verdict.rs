@@ -25,6 +25,8 @@ const INPUT_CHARS_MAX: usize = 80;
 
 /// Maximum number of the changed fields of an input that a report names.
 const FIELDS_MAX: usize = 10;
+/// A key with more digits is taken for an ID rather than the name of a field.
+const NAME_DIGITS_MAX: usize = 3;
 
 /// The outcome of a turn.
 #[derive(Debug, Clone)]
@@ -382,7 +384,8 @@ fn collect_differences(
                 // The keys of a map are data too, such as account numbers or addresses.
                 let is_name = key.len() <= INPUT_CHARS_MAX
                     && key.starts_with(char::is_alphabetic)
-                    && key.chars().all(|it| it.is_alphanumeric() || it == '_');
+                    && key.chars().all(|it| it.is_alphanumeric() || it == '_')
+                    && key.matches(char::is_numeric).count() <= NAME_DIGITS_MAX;
                 let name = if is_name { key } else { "*" };
                 collect_differences(format!("{path}.{name}"), old.get(key), new.get(key), paths);
             }

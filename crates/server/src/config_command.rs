@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use longhaul_bucket::Bucket;
 use longhaul_config::{Loaded, Restriction};
 use longhaul_gateway::auth::Gate;
@@ -25,9 +25,7 @@ pub fn check(args: &ConfigArgs) -> anyhow::Result<String> {
              effect,
              key,
              lifted_by,
-         }| {
-            format!("{effect}; to accept such clients as release 0.5 did, set {key} = {lifted_by}")
-        },
+         }| { format!("{effect}; to lift this requirement, set {key} = {lifted_by}") },
     );
     let restrictions = Vec::from_iter(restrictions);
     let mut problems = problems(&loaded).map_err(|error| match restrictions.is_empty() {
@@ -77,7 +75,7 @@ fn problems(loaded: &Loaded) -> anyhow::Result<Vec<String>> {
 /// Adds the settings to the configuration file with which clients keep the access that they had in release 0.5. Returns what it has added.
 ///
 /// # Errors
-/// The file cannot be read or written.
+/// The file cannot be read or written, or keeping the access would open the node to other machines.
 pub fn keep_access(args: &ConfigArgs) -> anyhow::Result<String> {
     let path = args.file().context("name the file with --config")?;
     let text =
@@ -93,7 +91,12 @@ pub fn keep_access(args: &ConfigArgs) -> anyhow::Result<String> {
     {
         auth.remove("anonymous");
     }
-    let restrictions = args.parse(path, &document.to_string())?.restrictions();
+    let loaded = args.parse(path, &document.to_string())?;
+    let restrictions = loaded.restrictions();
+    ensure!(
+        !loaded.config.serves_network() || restrictions.iter().all(|it| it.key != "auth.anonymous"),
+        "other machines can reach this node, and neither the file nor the environment sets auth.anonymous; set it, and run this command again"
+    );
     let mut added = String::new();
     for Restriction { key, lifted_by, .. } in restrictions {
         let (section, name) = key.split_once('.').expect("keys have a section");
@@ -104,10 +107,13 @@ pub fn keep_access(args: &ConfigArgs) -> anyhow::Result<String> {
     if added.is_empty() {
         return Ok(added);
     }
+    // For a rollback, because release 0.5 rejects some of the settings.
+    let copy = format!("{}.before-0.6", path.display());
+    std::fs::copy(path, &copy).with_context(|| copy.clone())?;
     // In place, which keeps the owner and the permissions.
     std::fs::write(path, document.to_string()).with_context(|| path.display().to_string())?;
     Ok(format!(
-        "longhaul: so that your clients keep their access, {} now sets\n{added}To secure this server, see {}operate/security.md#secure-a-running-server\n",
+        "longhaul: so that your clients keep their access, {} now sets\n{added}The old file is {copy}. To secure this server, see {}operate/security.md#secure-a-running-server\n",
         path.display(),
         longhaul_config::MANUAL_URL
     ))

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use longhaul_auth::RevokeKind;
-use longhaul_backup::in_bucket::{Millis, Source, choose, find_all};
+use longhaul_backup::in_bucket::{Millis, Source, choose, find_all, successor};
 use longhaul_backup::{self as backup, Place};
 use longhaul_bucket::{Bucket, Location};
 use longhaul_cli::operate::{self, BackupChoice, VerifyArgs};
@@ -108,16 +108,21 @@ async fn from_bucket(
     let chosen = Chosen::find(url, &bucket, &args.choice).await?;
     let source = &chosen.source;
     look_for_others(&bucket, source.origin().0, args).await?;
+    let successor = match source.origin() {
+        (_, Some(_)) => None,
+        (_, None) => successor(&bucket, source).await?,
+    };
     let mut replayed = chosen.replay(config, machine).await?;
     for damage in &replayed.passed {
         eprintln!("warning: {damage}; the restore has done without it");
     }
     adapt(args, &mut replayed.contents, loaded, machine)?;
     let (cluster, single) = source.origin();
+    let superseded = successor.map(|id| format!("not those of the later cluster {id}"));
     let keys = match (replayed.has_old_keys, single) {
         (true, _) => Some("not the newest, which are damaged"),
         (false, Some(_)) => Some(ON_DEMAND),
-        (false, None) => None,
+        (false, None) => superseded.as_deref(),
     };
     disable_old_keys(args, &mut replayed.contents, keys);
     let mut notes = match replayed.open_activities {
@@ -345,7 +350,7 @@ fn summary(
             let revoked = |kind| commands.iter().filter(|it| matches!(it, Command::Revoke(it) if it.kind == kind)).count();
             let (keys, lock_outs) = (count(|it| matches!(it, Command::PutKey(_))), revoked(RevokeKind::LockOut) - revoked(RevokeKind::LetIn));
             let age = match age {
-                Some(age) => format!("{age}; {} again what was revoked since", if args.enable_keys { "revoke" } else { "lock out" }),
+                Some(age) => format!("{age}; repeat any later {}lock-outs", if args.enable_keys { "revocations and " } else { "" }),
                 None => "the newest in the bucket".to_owned(),
             };
             let disabled = match count(|it| matches!(it, Command::PutKey(key) if key.disabled)) {

@@ -25,7 +25,7 @@ from secure_server import enable_loopback
 
 # Only letters, because causes replace numbers with placeholders.
 MARK = "zebrafish"
-INSTANCES = ["failed", "parent", "child", "retrying", "waiting", "suspended", "terminated"]
+INSTANCES = ["failed", "parent", "child", "retrying", "waiting", "suspended", "terminated", "held"]
 API = json.loads((Path(__file__).parents[3] / "docs" / "reference" / "openapi.json").read_text())
 
 
@@ -64,6 +64,12 @@ def wait(ctx, card):
     yield ctx.wait_for_external_event("approval")
 
 
+def fragile(ctx, card):
+    if ctx.is_replaying:
+        raise ValueError(f"cannot read {card}")
+    yield ctx.create_timer(timedelta(0))
+
+
 def account(ctx, card):
     if ctx.operation == "close":
         raise ValueError(f"cannot close {card}")
@@ -79,7 +85,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[GuardedNode]:
     node.start()
     try:
         with DurableTaskSchedulerWorker(**options(node, node.admin_key)) as worker:
-            for orchestrator in pay, order, insist, wait:
+            for orchestrator in pay, order, insist, wait, fragile:
                 worker.add_orchestrator(orchestrator)
             worker.add_activity(charge)
             worker.add_entity(account)
@@ -94,8 +100,9 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
     def run(line: str) -> None:
         node.administer(*line.split(), "--hub", "orders")
 
+    node.administer("hub", "set", "orders", "--on-code-mismatch", "hold")
     run("queue set payments --orchestrations * --tenant tag:customer --concurrency 10")
-    for name, instance in zip([pay, order, insist, wait, wait, wait], [it for it in INSTANCES if it != "child"]):
+    for name, instance in zip([pay, order, insist, wait, wait, wait, fragile], [it for it in INSTANCES if it != "child"]):
         client.schedule_new_orchestration(name, input=MARK, instance_id=instance, tags={"customer": "acme"})
         client.wait_for_orchestration_start(instance)
     client.raise_orchestration_event("waiting", "other", data=MARK)
@@ -107,6 +114,7 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
     run("schedule run nightly")
     for instance in "failed", "parent":
         client.wait_for_orchestration_completion(instance)
+    eventually(lambda: "holding work" in node.log.read_text(), what="a held instance")
     job = node.call("POST", "hubs/orders/batches", node.admin_key,
                     {"action": "terminate", "q": f"status:running tag:note={MARK}", "reason": MARK, "confirm": "orders"})
     assert job.ok, job.text
@@ -123,8 +131,10 @@ def readable_paths() -> Iterator[str]:
                 yield route.removeprefix("/api/v1/").format(**{name: quote(it) for name, it in zip(names, chosen)})
 
 
-def test_an_operator_diagnoses_without_seeing_any_planted_value(node: GuardedNode):
+def test_an_operator_diagnoses_without_seeing_any_planted_value(node: GuardedNode, tmp_path: Path):
     operator = node.administer("key", "create", "on-call", "--role", "operator")
+    key_file = tmp_path / "operator.key"
+    key_file.write_text(operator)
     seen = {path: node.call("GET", path, operator) for path in readable_paths()}
     assert [path for path, response in seen.items() if MARK in response.text] == []
     redacted = [*(f"orchestrations/{it}/why" for it in ("failed", "parent", "retrying")), "breakdown", "schedules/nightly"]
@@ -134,6 +144,8 @@ def test_an_operator_diagnoses_without_seeing_any_planted_value(node: GuardedNod
         assert seen[f"hubs/orders/{path}"].ok, path
     assert "charge" in seen["hubs/orders/orchestrations/failed/why"].text
     assert "ValueError" in seen["hubs/orders/breakdown"].text
+    causes = node.run("instance", "causes", "--hub", "orders", "--key-file", str(key_file)).stdout
+    assert "ValueError" in causes and "instance list" not in causes
     # The counts for a filter would reveal whether a guess is right.
     assert node.call("GET", f"hubs/orders/breakdown?q=error:{MARK}", operator).status_code == 403
 

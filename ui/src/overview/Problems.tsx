@@ -32,7 +32,7 @@ export function Problems({ hub, data }: { hub: string; data: Overview }) {
   const asOf = counted && Date.parse(counted.asOf) > Date.parse(data.asOf) ? counted.asOf : data.asOf;
   const ask: Ask = (action, q) => setAsked({ action, which: { q, root: false, asOf } });
   const doubts = [
-    !useRight({ right: "read", hub }) && "Viewing instance problems requires the “read” permission.",
+    !useRight({ right: "read", hub, or: "observe" }) && "Viewing instance problems requires the “read” permission.",
     isLoading && "Looking for failed instances…",
     isUnreadable && "The causes of failures could not be read.",
     !data.attention?.complete && "Not all orchestrations have been checked yet.",

@@ -11,7 +11,7 @@ const CAUSES_MAX = 50;
 const REMEMBERED_MINUTES = 360;
 
 export function useFailures(hub: string, data: Overview) {
-  const mayRead = useRight({ right: "read", hub });
+  const mayRead = useRight({ right: "read", hub, or: "observe" });
   const all = useQuery({ ...unrepaired(hub, "1970-01-01T00:00:00Z"), enabled: mayRead });
   // Old and frequent causes must not push out those of the last day.
   const isCrowded = (all.data?.causes.length ?? 0) >= CAUSES_MAX;

@@ -10,8 +10,7 @@ import { Instances, Use } from "./Figures";
 
 export function Tenants({ hub, queue }: { hub: string; queue: string }) {
   const caller = useQuery(session).data;
-  // The names of tenants are data of programs, which operators do not see.
-  const obstacle = caller && missing(caller, { right: "read", hub });
+  const obstacle = caller && missing(caller, { right: "read", hub, or: "observe" });
   const query = useQuery({ ...tenants(hub, queue), enabled: caller !== undefined && obstacle === undefined });
   return (
     <section>

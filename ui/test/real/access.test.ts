@@ -491,7 +491,7 @@ test.each([
   ["reader", { Pause: false, Edit: false, Delete: false }, "acme"],
   ["contributor", { Pause: true, Edit: false, Delete: false }, "acme"],
   ["maintainer", { Pause: true, Edit: true, Delete: true }, "acme"],
-  ["operator", { Pause: true, Edit: true, Delete: true }, "Requires the “read” permission on task hub default."],
+  ["operator", { Pause: true, Edit: true, Delete: true }, "acme"],
 ] as const)("the actions and tenants of a task queue for the role %s", async (role, allowed, tenants) => {
   const { page, complaints, close } = await openAs(role, "/hubs/default/queues/imports");
   await page.getByText(tenants).waitFor();

@@ -79,12 +79,40 @@ pub async fn other_cluster(
     Ok(None)
 }
 
+/// Returns a cluster that has, or may have, taken over from the `original`, whether or not it still runs.
+///
+/// # Errors
+/// [`ReadError`].
+pub async fn successor(bucket: &Bucket, original: &Source) -> Result<Option<String>, ReadError> {
+    if let Some(promoted) = original.record::<Promoted>().await? {
+        return Ok(Some(promoted.cluster_id));
+    }
+    let Some(last) = original.last_upload().await? else {
+        return Ok(None);
+    };
+    let others = find_all(bucket).await?.into_iter();
+    for found in others.filter(|it| it.single.is_none() && it.id != original.id) {
+        if let Ok(Some(_)) = begun_after(bucket, &found.id, last).await {
+            return Ok(Some(found.id));
+        }
+    }
+    Ok(None)
+}
+
 /// Returns whether the cluster `id` runs, and has no catalog from before `time`.
 async fn is_newer(bucket: &Bucket, id: &str, time: Millis, now: Millis) -> Result<bool, ReadError> {
-    let source = Source::open(bucket, id).await?;
+    let Some(source) = begun_after(bucket, id, time).await? else {
+        return Ok(false);
+    };
     let runs = |last| seems_to_run(last, source.description.interval(), now);
-    Ok(Catalogs::list(&source, []).await?.first_time() > Some(time)
-        && source.last_upload().await?.is_some_and(runs))
+    Ok(source.last_upload().await?.is_some_and(runs))
+}
+
+/// Opens the backup of the cluster `id` if it has no catalog from before `time`.
+async fn begun_after(bucket: &Bucket, id: &str, time: Millis) -> Result<Option<Source>, ReadError> {
+    let source = Source::open(bucket, id).await?;
+    let first = Catalogs::list(&source, []).await?.first_time();
+    Ok((first > Some(time)).then_some(source))
 }
 
 #[cfg(test)]

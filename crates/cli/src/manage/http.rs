@@ -279,7 +279,7 @@ impl Api {
             FailureKind::Unreachable,
             format!(
                 "cannot reach a server at {url}: {reason}{}",
-                crate::exit_code::NO_NODE_ADVICE
+                crate::exit_code::connection_advice(reason)
             ),
         )
     }

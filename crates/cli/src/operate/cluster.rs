@@ -163,7 +163,7 @@ async fn wait(
     WaitArgs { timeout, target }: WaitArgs,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let endpoint = target.endpoint()?;
+    let mut endpoint = target.endpoint()?;
     let looking = async {
         let mut printed = BTreeSet::new();
         loop {
@@ -171,6 +171,13 @@ async fn wait(
                 Ok(mut connection) => connection.health().await,
                 Err(failure) => Err(failure),
             };
+            // A node on this machine may have written its key only now.
+            if report.is_err() && endpoint.credential().is_none() {
+                endpoint = target.endpoint()?;
+                if endpoint.credential().is_some() {
+                    continue;
+                }
+            }
             match report {
                 Ok(report) if is_up(&report) => return Ok(report),
                 Ok(report) => {

@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::{Failure, FailureKind};
-use crate::exit_code::{NO_NODE_ADVICE, innermost};
+use crate::exit_code::{connection_advice, innermost};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer than any call takes, even on a slow cluster. A transfer of leadership takes the longest.
@@ -48,7 +48,7 @@ impl Connection {
     pub async fn open(endpoint: &Endpoint) -> Result<Self, Failure> {
         Self::open_expected(endpoint).await.map_err(|mut failure| {
             if failure.kind == FailureKind::Unreachable {
-                failure.message += NO_NODE_ADVICE;
+                failure.message += connection_advice(&failure.message);
             }
             failure
         })

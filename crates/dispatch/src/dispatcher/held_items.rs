@@ -100,8 +100,8 @@ impl HeldItems<'_> {
             trials.refuse(stream, (kind, &class.name), now);
         }
         let is_first = !dispatcher.holds.has_name(key.hub, kind, &class.name);
+        // Operators and support bundles get these warnings, and an error's message may quote a payload.
         if is_first && mismatch.kind == MismatchKind::Signal {
-            // The error's message may quote the signal's input.
             tracing::warn!(
                 partition = %dispatcher.partition,
                 hub = key.hub.0,
@@ -116,7 +116,7 @@ impl HeldItems<'_> {
                 instance = %key.id,
                 kind = kind.name(),
                 name = %class.name,
-                error = %mismatch.message,
+                error_type = %mismatch.error_type,
                 "holding work that the deployed code cannot run; roll back the deployment, or start a worker with matching code",
             );
         }

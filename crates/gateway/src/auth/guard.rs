@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 use super::audit::{AuditedCall, Outcome};
 use super::presented::{Presented, Sessions};
 use super::rejected_workers::is_worker_call;
-use super::requests::{Client, NEEDS_TLS, Origin, Transport};
+use super::requests::{Client, NEEDS_TLS, Origin};
 use super::streams::{LongCallCredential, Sender, Worker};
 use super::{Gate, requests};
 use crate::grpc::{Answer, Peer, Services};
@@ -113,7 +113,7 @@ where
     type Future = Answer<S::Future>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        if self.0.peer.transport == Transport::PlainButNeedsTls {
+        if requests::lacks_tls(self.0.peer.transport, &request) {
             self.0.note_rejected(&request, NEEDS_TLS);
             return Answer::ready(requests::only_tls(&request).map(Body::new));
         }

@@ -84,7 +84,7 @@ impl RejectedWorkers {
                 client,
                 reason
             );
-            let advice = "correct their credential or endpoint; restart those that keep sending a rejected access token";
+            let advice = "correct their credential or endpoint, or enable their key after a restore; restart those that keep sending a rejected access token";
             Finding {
                 hub: hub.clone().unwrap_or_default(),
                 ..finding(

@@ -15,6 +15,7 @@ use super::Gate;
 use super::audit::{AuditedCall, Outcome};
 use super::identity::is_secure;
 use super::presented::{Presented, Sessions};
+use crate::http::is_probe;
 use crate::tls::ClientCertificate;
 
 /// Tells browsers to use only TLS with this host for a week. Not longer, because it holds for all its ports.
@@ -218,8 +219,8 @@ pub(super) fn missing(caller: &Caller, needs: Needs, hub: &str) -> SignInError {
     SignInError::Missing(match caller.permissions.is_empty() {
         true => "this server requires authentication: set IDENTITY_ENDPOINT and IDENTITY_HEADER, and \
                  Authentication=ManagedIdentity in the connection string, or --key-file for the CLI; with Longhaul's \
-                 NuGet packages, add Key=… to the connection string instead; see \
-                 https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md"
+                 NuGet packages, add Key=… to the connection string instead; to get a key, run `longhaul key create` \
+                 with the server's admin.key; see https://github.com/longhaul/longhaul/blob/main/docs/operate/security.md"
             .to_owned(),
         false => caller.forbidden(needs, hub).0,
     })
@@ -231,10 +232,15 @@ pub(crate) async fn need_tls(
     request: Request,
     next: Next,
 ) -> Response {
-    match client.transport {
-        Transport::PlainButNeedsTls => only_tls(&request),
-        Transport::OnlyTls | Transport::Tls | Transport::Plain => next.run(request).await,
+    match lacks_tls(client.transport, &request) {
+        true => only_tls(&request),
+        false => next.run(request).await,
     }
+}
+
+/// Returns whether a request must be rejected because it is unencrypted. Probes never are, because load balancers send them that way.
+pub(super) fn lacks_tls<B>(transport: Transport, request: &axum::http::Request<B>) -> bool {
+    transport == Transport::PlainButNeedsTls && !is_probe(request.uri().path())
 }
 
 /// Returns the response for a client without TLS on a port that needs it.
@@ -245,6 +251,11 @@ pub(crate) fn only_tls<B>(request: &axum::http::Request<B>) -> Response {
         .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"));
     if is_grpc {
         return tonic::Status::failed_precondition(NEEDS_TLS).into_http();
+    }
+    if request.uri().path() == "/identity/token" {
+        // Azure's libraries follow no redirect here, and show only errors in this format.
+        let body = serde_json::json!({ "statusCode": 400, "message": format!("IDENTITY_ENDPOINT: {NEEDS_TLS}") });
+        return (StatusCode::BAD_REQUEST, axum::Json(body)).into_response();
     }
     let host = headers
         .get(header::HOST)

@@ -33,7 +33,8 @@ pub(super) async fn causes(
         // The filter of the server finds a cause only among the instances of this request.
         let of_roots = !args.children && !found.terms.iter().any(overrides_root);
         let root = if of_roots { " root:true" } else { "" };
-        for cause in &mut found.causes {
+        // Callers who cannot read errors get no filter.
+        for cause in found.causes.iter_mut().filter(|it| !it.q.is_empty()) {
             cause.q = format!("{}{root} {}", query.trim(), cause.q);
         }
         let mut table = groups(&found, api.hub(), &clock);
@@ -77,7 +78,8 @@ fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
         "STEP",
         "CAUSE",
     ];
-    let commands = found.causes.iter().map(|cause| list_command(&cause.q, hub));
+    let filters = found.causes.iter().filter(|it| !it.q.is_empty());
+    let commands = filters.map(|cause| list_command(&cause.q, hub));
     let mut document = Document::table_with_notes(
         &heading,
         rows.collect(),

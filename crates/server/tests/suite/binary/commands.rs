@@ -345,5 +345,11 @@ fn an_upgrade_writes_the_settings_that_the_check_advises_and_keeps_comments() {
         assert_eq!(run("keep-access"), "", "{old}");
         let written = std::fs::read_to_string(&file).expect("there");
         assert!(written.contains("# ours\n"), "{written}");
+        let copy = std::fs::read_to_string(dir.path().join("a.toml.before-0.6"));
+        assert_eq!(copy.expect("there"), format!("# ours\n{old}\n"));
     }
+    // Its role for anonymous callers must have come from an environment that this command does not see.
+    std::fs::write(&file, "listen.grpc = '0.0.0.0:1'").expect("written");
+    let keep = longhaul(&["config", "keep-access", "--config", path_text(&file)]);
+    check_fails(keep, &["other machines", "auth.anonymous"]);
 }

@@ -443,6 +443,10 @@ async fn pages_of_other_sites_change_nothing() {
     let reading = [("host", "rebound.example")];
     let response = send(port, Method::GET, &path, &reading, None).await;
     assert_eq!(response.status(), StatusCode::FORBIDDEN, "not even read");
+    for page in ["/status", "/metrics"] {
+        let response = send(port, Method::GET, page, &reading, None).await;
+        assert_eq!(response.status(), StatusCode::FORBIDDEN, "{page}");
+    }
     let response = send(port, Method::GET, &path, &[], None).await;
     assert_eq!(response.headers()["x-content-type-options"], "nosniff");
     node.stop().await;

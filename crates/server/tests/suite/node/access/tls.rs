@@ -79,6 +79,9 @@ async fn both_ports_need_tls_unless_plain_text_is_allowed() {
     assert!(refused.contains("use https://"), "{refused}");
     let (status, _) = get(dashboard_port(&node), Http::One, "/").await;
     assert_eq!(status, StatusCode::TEMPORARY_REDIRECT, "to HTTPS");
+    for port in [dashboard_port(&node), node.ports().grpc.port] {
+        assert_eq!(get(port, Http::One, "/readyz").await.0, StatusCode::OK);
+    }
     node.stop().await;
 
     let node = served(
