@@ -181,7 +181,7 @@ def test_workers_are_scaled_by_their_work(release: Release):
     metadata = {"taskhubName": "default", "maxConcurrentWorkItemsCount": "10", "keyFromEnv": release.secret("admin.key")}
     with Keda(release, workers, most, metadata) as keda:
         def works_until_all_workers_run() -> bool:
-            result = release.longhaul("bench", "run", "hello5", "--no-worker", "--orchestrations=500",
+            result = release.longhaul("bench", "run", "hello5", "--no-worker", "--orchestrations=500", "--endpoint=https://localhost:8080",
                                       f"--timeout={CHANGE_WITHIN_S}s", "--unit-duration=0s", "--output=json")
             assert json.loads(result)["errors"]["count"] == 0, result
             return max(keda.replicas) == most
