@@ -48,9 +48,12 @@ public class CodeMismatches(Server server) : HubScenarios(server)
 
         foreach (var id in orders)
         {
-            var why = Regex.Replace(await Command("instance", "why", id, "--hub", Hub.Name), @"\s+", " ");
-            Assert.Contains("held", why, StringComparison.OrdinalIgnoreCase);
-            Assert.Contains(error, why);
+            // If only a step is held, the event starts a turn, which comes first in the explanation while it runs.
+            await Waiting.Until($"{id} is explained as held because of {error}", async () =>
+            {
+                var why = Regex.Replace(await Command("instance", "why", id, "--hub", Hub.Name), @"\s+", " ");
+                return why.Contains("held", StringComparison.OrdinalIgnoreCase) && why.Contains(error, StringComparison.Ordinal);
+            });
             Assert.Equal(OrchestrationRuntimeStatus.Running, (await Hub.State(id)).RuntimeStatus);
         }
         // If only a step is missing, the orchestrator itself keeps running.

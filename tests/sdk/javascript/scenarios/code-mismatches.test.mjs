@@ -114,8 +114,11 @@ for (const [change, error] of Object.entries(ERRORS)) {
     await send("receipt", orders);
 
     for (const id of orders) {
-      const why = (await longhaul("instance", "why", id)).replace(/\s+/g, " ");
-      assert.ok(/held/i.test(why) && why.includes(error), why);
+      // If only a step is held, the event starts a turn, which comes first in the explanation while it runs.
+      await settles(async () => {
+        const why = (await longhaul("instance", "why", id)).replace(/\s+/g, " ");
+        return (/held/i.test(why) && why.includes(error)) || why;
+      }, true);
       assert.equal((await hub.state(id)).runtimeStatus, OrchestrationStatus.RUNNING);
     }
     if (!MISSING_STEPS.includes(change)) assert.deepEqual(await histories(), before);

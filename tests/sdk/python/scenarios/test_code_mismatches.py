@@ -158,9 +158,14 @@ def test_a_rollback_repairs_a_bad_deployment(shop: Shop, change: str):
     shop.counts(len(orders))
     shop.send("receipt", orders)
 
+    def explains(order: str) -> None:
+        """If only a step is held, the event starts a turn, which comes first in the explanation while it runs."""
+        def why() -> str:
+            return " ".join(shop.server.prints(f"instance why {order}").split())
+        eventually(lambda: "held" in (said := why()).lower() and ERRORS[change] in said, what=why)
+
     for order, before in zip(orders, histories, strict=True):
-        why = shop.server.prints(f"instance why {order}")
-        assert "held" in why.lower() and ERRORS[change] in " ".join(why.split()), why
+        explains(order)
         state, history = hub.state(order), hub.history(order)
         assert (state.orchestrationStatus, state.customStatus.value) == (raw.RUNNING, '"waiting"')
         assert not {"taskFailed", "entityOperationFailed"} & set(raw.kinds(history))
