@@ -81,7 +81,8 @@ def responds(url: str) -> bool:
 
 def longhaul(*arguments: str) -> str:
     """Runs a command of `longhaul` as administrator, and returns what it prints."""
-    environment = {**os.environ, "LONGHAUL_KEY_FILE": "longhaul-cluster/n1/admin.key", "LONGHAUL_CA": "ca.pem"}
+    environment = {**os.environ, "LONGHAUL_KEY_FILE": "longhaul-cluster/n1/admin.key", "LONGHAUL_CA": "ca.pem",
+                   "LONGHAUL_ALLOW_PLAINTEXT": "true"}
     run = subprocess.run([str(binary()), *arguments], env=environment, text=True, capture_output=True)
     assert run.returncode == 0, f"longhaul {' '.join(arguments)}: {run.stderr}"
     return run.stdout.strip()

@@ -25,7 +25,8 @@ from secure_server import enable_loopback
 
 # Only letters, because causes replace numbers with placeholders.
 MARK = "zebrafish"
-INSTANCES = ["failed", "parent", "child", "retrying", "waiting", "suspended", "terminated", "held"]
+STARTED = {"failed": "pay", "parent": "order", "retrying": "insist", "waiting": "wait", "suspended": "wait", "terminated": "wait",
+           "held": "fragile"}
 API = json.loads((Path(__file__).parents[3] / "docs" / "reference" / "openapi.json").read_text())
 
 
@@ -102,7 +103,7 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
 
     node.administer("hub", "set", "orders", "--on-code-mismatch", "hold")
     run("queue set payments --orchestrations * --tenant tag:customer --concurrency 10")
-    for name, instance in zip([pay, order, insist, wait, wait, wait, fragile], [it for it in INSTANCES if it != "child"]):
+    for instance, name in STARTED.items():
         client.schedule_new_orchestration(name, input=MARK, instance_id=instance, tags={"customer": "acme"})
         client.wait_for_orchestration_start(instance)
     client.raise_orchestration_event("waiting", "other", data=MARK)
@@ -123,12 +124,12 @@ def plant(node: GuardedNode, client: DurableTaskSchedulerClient) -> None:
 
 def readable_paths() -> Iterator[str]:
     """Returns each route that can be read, with all planted objects as its parameters."""
-    values = {"hub": ["orders"], "id": [*INSTANCES, "nightly", "@account@a"], "name": ["payments"]}
+    values = {"hub": ["orders"], "id": [*STARTED, "child", "nightly", "@account@a"], "name": ["payments"]}
     for route, methods in API["paths"].items():
         if "get" in methods and route.startswith("/api/v1/") and not route.endswith(("/live", "/completion")):
             names = re.findall(r"{(\w+)}", route)
             for chosen in product(*(values.get(name, ["0"]) for name in names)):
-                yield route.removeprefix("/api/v1/").format(**{name: quote(it) for name, it in zip(names, chosen)})
+                yield route.removeprefix("/api/v1/").format(**{name: quote(it) for name, it in zip(names, chosen, strict=True)})
 
 
 def test_an_operator_diagnoses_without_seeing_any_planted_value(node: GuardedNode, tmp_path: Path):
