@@ -1,4 +1,4 @@
-"""Measures continuous backup and the standby, for docs/reference/benchmarks.md.
+"""Measures continuous backup and the standby, for docs/operate/performance.md.
 
     tests/buckets/run.sh measure [ROW...]
 

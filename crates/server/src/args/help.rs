@@ -50,7 +50,7 @@ pub(super) const GROUPS: &[(&str, &[(&str, &str)])] = &[
         ("auth", "operate/security.md"),
     ]),
     ("Other", &[
-        ("bench", "operate/performance.md"),
+        ("bench", "operate/load-testing.md"),
         ("debug", "operate/troubleshooting.md"),
         ("completions", "reference/cli.md"),
     ]),
