@@ -5,13 +5,13 @@
 # The last stage has the files and settings that `cargo xtask image --fast` writes, which needs no Docker. To name the commit in
 # `longhaul version`, add: --build-arg LONGHAUL_COMMIT="$(git rev-parse HEAD)"
 
-FROM node:22-bookworm-slim AS dashboard
+FROM node:26-bookworm-slim AS dashboard
 WORKDIR /src/ui
 COPY ui ./
 COPY docs/reference/openapi.json /src/docs/reference/
 RUN --mount=type=cache,target=/root/.npm bash build.sh
 
-FROM rust:1-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 # `cargo xtask image` needs Node.js and npm to see that the dashboard is up to date.
 COPY --from=dashboard /usr/local/bin /usr/local/bin

@@ -7,8 +7,9 @@
 set -euo pipefail
 
 # Pinned, because each Rust has further lints, and a warning fails the run.
-RUST=1.95.0
-MICROMAMBA=2.9.0
+RUST=1.100.1
+# From conda-forge, because the runner's image has older ones. Go downloads the version that go.mod names.
+TOOLS=(micromamba=2.9.0 python=3.15 nodejs=26 openjdk=25)
 # For RocksDB's bindings, the test of a full disk, programs for other processors, and faults of networks and disks.
 PACKAGES=(libclang-dev btrfs-progs qemu-user nftables strace)
 # Large parts of the runner's image that no job uses. The builds of the tests need 20 GiB.
@@ -25,7 +26,7 @@ prepare() {
     sudo apt-get update --quiet
     sudo apt-get install --yes --quiet --no-install-recommends "${PACKAGES[@]}"
     "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge \
-        "micromamba=$MICROMAMBA"
+        "${TOOLS[@]}"
     echo "$RUNNER_TEMP/micromamba/bin" >>"$GITHUB_PATH"
 }
 

@@ -50,7 +50,7 @@ class Load:
     command: Callable[[int, int], list[str]]
     seconds_max: int = RUN_SECONDS
 
-    def with_arguments(self, *arguments: str) -> "Load":
+    def with_arguments(self, *arguments: str) -> Load:
         return replace(self, command=lambda in_flight, count: [*self.command(in_flight, count), *arguments])
 
     def run(self, in_flight: int, count: int) -> Run:

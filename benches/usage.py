@@ -20,10 +20,10 @@ class Cost:
     cpu_ms: float = 0
     written_bytes: int = 0
 
-    def __add__(self, other: "Cost") -> "Cost":
+    def __add__(self, other: Cost) -> Cost:
         return Cost(self.cpu_ms + other.cpu_ms, self.written_bytes + other.written_bytes)
 
-    def __sub__(self, other: "Cost") -> "Cost":
+    def __sub__(self, other: Cost) -> Cost:
         return Cost(self.cpu_ms - other.cpu_ms, self.written_bytes - other.written_bytes)
 
 

@@ -9,6 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 use crate::{cache, elf::Arch, setup, toolchain};
@@ -74,7 +75,10 @@ impl Profiler {
     /// binary keeps its profile, so that the packages and the image share one build.
     pub(crate) fn record(&self, binary: &Path, dir: &Path) -> Result<String> {
         let content = fs::read(binary).with_context(|| binary.display().to_string())?;
-        let profile = dir.join(format!("{:x}.profdata", Sha256::digest(content)));
+        let profile = dir.join(format!(
+            "{}.profdata",
+            HEXLOWER.encode(&Sha256::digest(content))
+        ));
         if !profile.exists() {
             if dir.exists() {
                 fs::remove_dir_all(dir)?;

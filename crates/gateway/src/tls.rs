@@ -239,6 +239,7 @@ impl Served {
     fn from(paths: &[PathBuf], contents: &[Vec<u8>]) -> Result<Self, TlsError> {
         let chain = longhaul_peer::certificates(&paths[0], &contents[0])?;
         let key = longhaul_peer::private_key(&paths[1], &contents[1])?;
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let provider = Arc::new(ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()

@@ -71,6 +71,7 @@ impl HttpClient {
     /// The configuration of TLS cannot be used.
     pub fn new(trust: Trust, route: Route) -> Result<Self, Error> {
         // Fails only if it is installed already.
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         drop(ring::default_provider().install_default());
         let builder = reqwest::Client::builder()
             .connect_timeout(CONNECT_TIMEOUT)
@@ -157,6 +158,7 @@ pub fn has_proxy() -> bool {
 }
 
 fn with_roots(roots: RootCertStore) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     Ok(builder
         .with_safe_default_protocol_versions()

@@ -46,7 +46,11 @@ impl Zone {
     /// Returns the beginning and the end of a day.
     #[must_use]
     pub fn day(&self, day: Date) -> Option<(Time, Time)> {
-        let begin = |day: Date| Some(Time::from(day.to_zoned(self.0.clone()).ok()?.timestamp()));
+        let begin = |day: Date| {
+            Some(Time::from(
+                day.to_zoned_datetime(self.0.clone()).ok()?.timestamp(),
+            ))
+        };
         Some((begin(day)?, begin(day.tomorrow().ok()?)?))
     }
 

@@ -71,6 +71,7 @@ impl TlsFiles {
         at: UnixTime,
     ) -> Option<String> {
         let (certificate, intermediates) = chain.split_first()?;
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
         let algorithms = provider.signature_verification_algorithms.all;
         let as_server = ParsedCertificate::try_from(certificate).and_then(|parsed| {
@@ -316,6 +317,7 @@ impl Current {
         let chain = certificates(&files.certificate, &contents[0])?;
         let key = private_key(&files.key, &contents[1])?;
         let roots = Arc::new(authorities(&files.authorities, &contents[2])?);
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let provider = Arc::new(ring::default_provider());
 
         let verifier =

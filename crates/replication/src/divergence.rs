@@ -72,14 +72,8 @@ impl DigestChain {
             _ if begins => 0,
             _ => return None,
         };
-        let mut link = [0; 32];
-        for (part, value) in
-            link.chunks_exact_mut(8)
-                .zip([position.term, position.index, content, outcome])
-        {
-            part.copy_from_slice(&value.to_le_bytes());
-        }
-        let digest = xxh3_64_with_seed(&link, digest);
+        let link = [position.term, position.index, content, outcome].map(u64::to_le_bytes);
+        let digest = xxh3_64_with_seed(link.as_flattened(), digest);
         self.next = Some((position.index + 1, digest));
         if position.index % STRETCH != STRETCH - 1 {
             return None;

@@ -58,7 +58,7 @@ pub(crate) fn decode_request(bytes: Bytes) -> Result<(Target, Box<dyn Received>)
     let halvings = u8::try_from(request.halvings).map_err(|_| Malformed::Value("halvings"))?;
     let target = Target {
         id: PartitionId(partition),
-        halvings: Some(halvings).filter(|_| !request.any_range),
+        halvings: (!request.any_range).then_some(halvings),
     };
     Ok((target, call))
 }

@@ -110,7 +110,7 @@ async fn carry(
             // An error means that the test has ended.
             let _ = silent.wait_for(|silent| !silent).await;
             let cut =
-                to_break.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |it| it.checked_sub(1));
+                to_break.try_update(Ordering::SeqCst, Ordering::SeqCst, |it| it.checked_sub(1));
             if cut.is_ok() || near.sender.send(frame).await.is_err() {
                 break;
             }

@@ -68,7 +68,8 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
             signal = signals.next() => {
                 tracing::debug!(signal, "stopped while starting");
                 drop(ends);
-                return stop(running, grace).await;
+                stop(running, grace).await?;
+                return Ok(ExitCode::SUCCESS);
             }
             Some((name, status)) = ends.next() => {
                 drop(ends);
@@ -90,7 +91,8 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
             }
         }
         drop(ends);
-        stop(running, grace).await
+        stop(running, grace).await?;
+        Ok(ExitCode::SUCCESS)
     })
 }
 
@@ -142,7 +144,7 @@ fn describe_exit(status: std::io::Result<ExitStatus>) -> String {
 }
 
 /// Asks every node to stop, and waits until all of them have ended. Workers may take `grace` to finish their work.
-async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<ExitCode> {
+async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<()> {
     let stops = running
         .into_iter()
         .filter(|node| !node.ended)
@@ -164,7 +166,7 @@ async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<ExitCode> {
             std::io::Result::Ok(())
         });
     futures::future::try_join_all(stops).await?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Chooses three ports for each node: for gRPC, for other nodes and for the dashboard. They follow from the configured

@@ -149,7 +149,7 @@ impl Watermark {
         let mut slots = [None; 3];
         for (slot, bytes) in slots
             .iter_mut()
-            .zip(bytes.chunks_exact(SLOT_BYTES as usize))
+            .zip(bytes.as_chunks::<{ SLOT_BYTES as usize }>().0)
         {
             let Some((version, owner, mark)) = Mark::decode(bytes) else {
                 continue;

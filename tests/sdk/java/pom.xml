@@ -8,14 +8,13 @@
   <version>0</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The newest that every registry we test with serves; its protocol is the oldest we promise to understand. -->
     <durabletask.version>1.5.0</durabletask.version>
     <!-- What that SDK is built with: its generated stubs need just these. -->
     <grpc.version>1.59.0</grpc.version>
-    <!-- The newest of JUnit 5. -->
-    <junit.version>5.14.4</junit.version>
+    <junit.version>6.1.3</junit.version>
   </properties>
 
   <dependencyManagement>
@@ -95,7 +94,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.7.0</version>
         <configuration>
           <!-- Otherwise the JVM drops the message of an exception that is thrown often, which some scenarios check. -->
           <argLine>-XX:-OmitStackTraceInFastThrow</argLine>

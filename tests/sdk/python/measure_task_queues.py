@@ -27,7 +27,7 @@ from support.hub import Hub, quick_reconnect
 from support.server import Node, binary
 from support.waiting import eventually
 
-Steps = Generator[task.Task[Any], Any, None]
+Steps = Generator[task.Task[Any], Any]
 
 
 def fan(ctx: task.OrchestrationContext, count: int) -> Steps:

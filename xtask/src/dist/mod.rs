@@ -22,6 +22,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
 use self::pages::Pages;
@@ -180,7 +181,7 @@ pub(crate) fn write_checksums(dir: &Path) -> Result<()> {
     lines.sort();
     let text: String = lines
         .iter()
-        .map(|(name, digest)| format!("{digest:x}  {name}\n"))
+        .map(|(name, digest)| format!("{}  {name}\n", HEXLOWER.encode(digest)))
         .collect();
     fs::write(dir.join(CHECKSUMS), text).context("cannot write the checksums")
 }
@@ -202,7 +203,10 @@ mod tests {
             fs::write(dir.path().join(name), "").unwrap();
         }
         write_checksums(dir.path()).unwrap();
-        let expected = format!("{:x}  longhaul_1_amd64.deb\n", Sha256::digest(""));
+        let expected = format!(
+            "{}  longhaul_1_amd64.deb\n",
+            HEXLOWER.encode(&Sha256::digest(""))
+        );
         assert_eq!(
             fs::read_to_string(dir.path().join(CHECKSUMS)).unwrap(),
             expected

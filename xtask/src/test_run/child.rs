@@ -38,7 +38,7 @@ pub(super) fn wait(child: &mut Child, limit: Duration) -> io::Result<Ended> {
         kill_with_descendants(process);
     }
     Ok(Ended {
-        status: Some(child.wait()?).filter(|_| has_ended),
+        status: has_ended.then_some(child.wait()?),
         cpu: stat.ok().and_then(|it| cpu_time(&it)).unwrap_or_default(),
     })
 }

@@ -155,6 +155,7 @@ impl Backup {
     }
 }
 
+#[expect(clippy::result_large_err, reason = "the error is the response to send")]
 async fn pin(partition: &Partition) -> Result<Pinned, Answer> {
     let view = partition.pin().await.map_err(|error| match error {
         ReadError::NotLeader { leader } => Answer::NotLeader(wire::NotLeader {

@@ -26,7 +26,7 @@ where
     let begun = Instant::now();
     let outcome = {
         let beginning = async {
-            for nth in 0_u64.. {
+            for nth in 0..=u64::MAX {
                 let intended = begun + Duration::from_secs_f64(nth as f64 / per_s);
                 sleep_until(intended.into()).await;
                 recorder.begun();

@@ -199,6 +199,7 @@ pub(super) fn create(
     inputs: &Inputs,
 ) -> Result<Arc<dyn ObjectStore>, String> {
     // Fails only if it is installed already.
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     drop(rustls::crypto::ring::default_provider().install_default());
     macro_rules! build {
         ($builder:ty, $settings:ident, $bucket:expr) => {{

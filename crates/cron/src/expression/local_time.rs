@@ -5,13 +5,13 @@ use std::fmt;
 
 use croner::{CivilDateTime, CronDateTime, CronError, Resolution, Weekday};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{SignedDuration, Timestamp, Zoned, civil};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime, civil};
 
 use crate::Second;
 
 /// A point in time in a time zone.
 #[derive(Clone, Debug)]
-pub(super) struct LocalTime(Zoned);
+pub(super) struct LocalTime(ZonedDateTime);
 
 impl LocalTime {
     /// Returns `None` outside the years 1970 to 9999.
@@ -19,7 +19,7 @@ impl LocalTime {
         let at = Timestamp::from_second(second)
             .ok()
             .filter(|_| second >= 0)?;
-        Some(Self(at.to_zoned(zone.clone())))
+        Some(Self(at.to_zoned_datetime(zone.clone())))
     }
 
     pub(super) fn second(&self) -> Second {
@@ -55,7 +55,7 @@ impl CronDateTime for LocalTime {
             .map_err(|_| CronError::InvalidDate)?;
         let zone = self.0.time_zone();
         let with = |offset: Offset| match offset.to_timestamp(at) {
-            Ok(instant) => Ok(Self(instant.to_zoned(zone.clone()))),
+            Ok(instant) => Ok(Self(instant.to_zoned_datetime(zone.clone()))),
             Err(_) => Err(CronError::InvalidTime),
         };
         Ok(match zone.to_ambiguous_timestamp(at).offset() {

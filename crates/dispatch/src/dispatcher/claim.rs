@@ -145,7 +145,7 @@ impl Dispatcher {
                 return Ok(claim.served);
             };
             // The wait of a held item says nothing about where the oldest work is.
-            let waited = Some(taken.waited).filter(|_| !taken.class.is_held());
+            let waited = (!taken.class.is_held()).then_some(taken.waited);
             let Some((mut lease, mut claimed)) = claim.load(taken, charge.as_deref())? else {
                 claim.dispatcher.flow_control.refund(hub, charge.as_deref());
                 continue;

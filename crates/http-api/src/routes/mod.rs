@@ -33,6 +33,7 @@ use axum::routing::get;
 use axum::{Extension, Json};
 use longhaul_http_types::ErrorBody;
 use utoipa::OpenApi;
+use utoipa::openapi::{RefOr, Responses};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
@@ -170,7 +171,7 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
         .routes(routes!(access::lock_outs, access::lock_out))
         .routes(routes!(access::let_in))
         .split_for_parts();
-    name_operations(&mut openapi);
+    complete_operations(&mut openapi);
     let routes = routes
         .nest("/api/v1/taskhubs", azure::routes())
         .nest("/v1/taskhubs", azure::routes());
@@ -178,8 +179,8 @@ pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
 }
 
 /// Gives each operation a unique id from its method and path. Generated clients need it, and the default, the name of
-/// the function, is not unique.
-fn name_operations(openapi: &mut utoipa::openapi::OpenApi) {
+/// the function, is not unique. Also describes its responses.
+fn complete_operations(openapi: &mut utoipa::openapi::OpenApi) {
     for (path, item) in &mut openapi.paths.paths {
         let operations = [
             ("get", &mut item.get),
@@ -194,7 +195,23 @@ fn name_operations(openapi: &mut utoipa::openapi::OpenApi) {
                 let words = words.map(|word| word.trim_matches(['{', '}']));
                 let name = std::iter::once(method).chain(words);
                 operation.operation_id = Some(name.collect::<Vec<_>>().join("_"));
+                describe_responses(&mut operation.responses);
             }
+        }
+    }
+}
+
+/// Describes responses by their status unless they have a description, which OpenAPI 3.1 requires.
+fn describe_responses(responses: &mut Responses) {
+    for (status, response) in &mut responses.responses {
+        if let RefOr::T(response) = response
+            && response.description.is_empty()
+            && let Some(reason) = status
+                .parse()
+                .ok()
+                .and_then(|it: StatusCode| it.canonical_reason())
+        {
+            response.description = reason.to_owned();
         }
     }
 }

@@ -28,7 +28,7 @@ impl Zone {
         // An offset in RFC 3339 has no seconds.
         let minutes = self.0.to_offset(time.into()).seconds() / 60;
         let offset = Offset::from_seconds(minutes * 60).expect("not larger than a valid offset");
-        let zoned = Timestamp::from(time).to_zoned(offset.to_time_zone());
+        let zoned = Timestamp::from(time).to_zoned_datetime(offset.to_time_zone());
         let zone = if minutes == 0 { " UTC" } else { "%:z" };
         format!("{}{}", zoned.strftime(directives), zoned.strftime(zone))
     }

@@ -182,6 +182,7 @@ fn reason_to_renew(
 
 /// Checks that nodes accept the certificate: its key and authority match, its name is right, and it is valid now.
 fn verify(content: &Content, now: Duration) -> anyhow::Result<()> {
+    #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
     let provider = Arc::new(ring::default_provider());
     let pem = |key: &'static str| (Path::new(key), &content[key][..]);
     let (path, certificates) = pem(CERTIFICATE);

@@ -8,7 +8,7 @@
   <version>0</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The versions of ../../java/pom.xml. -->
     <durabletask.version>1.5.0</durabletask.version>
@@ -19,7 +19,7 @@
     <dependency>
       <groupId>com.azure</groupId>
       <artifactId>azure-identity</artifactId>
-      <version>1.19.0</version>
+      <version>1.19.1</version>
     </dependency>
     <dependency>
       <groupId>com.microsoft</groupId>

@@ -23,7 +23,7 @@ from support.waiting import DEADLINE_S, eventually
 
 pytestmark = pytest.mark.own_server
 
-Steps = Generator[task.Task[Any], Any, None]
+Steps = Generator[task.Task[Any], Any]
 
 # The SDK's defaults on two cores.
 SLOTS, THREADS = 200, 6

@@ -18,7 +18,7 @@ from support.waiting import eventually
 
 pytestmark = pytest.mark.own_server
 
-Steps = Generator[task.Task[Any], Any, None]
+Steps = Generator[task.Task[Any], Any]
 
 
 @contextmanager

@@ -226,9 +226,11 @@ impl Analysis {
                 let work = Work::Child {
                     instance: child.instance,
                     // Earlier levels compare only the id.
-                    name: Some(child.name)
-                        .filter(|_| self.follows_timers)
-                        .unwrap_or_default(),
+                    name: if self.follows_timers {
+                        child.name
+                    } else {
+                        Default::default()
+                    },
                 };
                 self.begins(place, &work);
                 self.children.insert(child.id, work);

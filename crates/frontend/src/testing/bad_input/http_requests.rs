@@ -78,9 +78,9 @@ pub(super) fn cases() -> Vec<Case> {
     ]
     .concat();
     cases.push(Case {
-        name: "GetInstance: a second message is not looked at".to_owned(),
+        name: "GetInstance: a second message".to_owned(),
         request: request(Rpc::GetInstance, twice),
-        expected: Expected::Fine,
+        expected: Expected::Refused(Code::InvalidArgument, vec!["More than one".to_owned()]),
     });
     cases
 }

@@ -137,7 +137,7 @@ pub(super) async fn keep(
     ended: impl Fn() + Send,
 ) {
     let mut broken = false;
-    for failures in 1.. {
+    for failures in 1..=u64::MAX {
         if !broken {
             dialogue.wanted.notified().await;
         }

@@ -93,6 +93,7 @@ impl Collector {
         let file = dir.join("collector.pem");
         std::fs::write(&file, made.cert.pem()).expect("written");
         let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).expect("a key");
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("versions")

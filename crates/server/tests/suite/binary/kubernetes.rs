@@ -125,6 +125,7 @@ impl ApiServer {
         // Pods reach the API server under an address.
         let params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("valid");
         let certificate = params.signed_by(&key, &authority).expect("signed");
+        #[expect(deprecated, reason = "ring lacks post-quantum key exchange")]
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("versions")

@@ -449,7 +449,12 @@ fn type_of(schema: &Value) -> String {
         kind => kind.to_owned(),
     };
     let choices: Vec<String> = match (&schema["oneOf"], &schema["type"]) {
-        (Value::Array(schemas), _) => schemas.iter().map(type_of).collect(),
+        (Value::Array(schemas), _) => {
+            // The order means nothing, and the recorded lists have `null` first.
+            let mut choices = Vec::from_iter(schemas.iter().map(type_of));
+            choices.sort_by_key(|choice| choice != "null");
+            choices
+        }
         (_, Value::Array(kinds)) => kinds.iter().map(of_kind).collect(),
         (_, kind) => vec![of_kind(kind)],
     };

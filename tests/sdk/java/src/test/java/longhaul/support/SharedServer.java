@@ -17,6 +17,6 @@ final class SharedServer implements ParameterResolver {
     public Object resolveParameter(ParameterContext parameter, ExtensionContext context) {
         // The root's store belongs to the run, and closes what is in it.
         var run = context.getRoot().getStore(NAMESPACE);
-        return run.getOrComputeIfAbsent(Server.class, key -> new Server(), Server.class);
+        return run.computeIfAbsent(Server.class, key -> new Server(), Server.class);
     }
 }
