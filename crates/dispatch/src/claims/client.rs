@@ -108,7 +108,13 @@ impl Client {
             let is_refused = kinds.clone().any(|it| it.refused);
             (is_refused && self.0.transport.has_older_nodes()).then_some(REFUSAL_PAUSE)
         };
-        let message = self.0.registry.lock().given(ticket, given);
+        let (undeliverable, message) = {
+            let mut registry = self.0.registry.lock();
+            let undeliverable =
+                registry.undeliverable(ticket.link.node, ticket.stream, &given.items);
+            (undeliverable, registry.given(ticket, given))
+        };
+        self.give_back(undeliverable);
         self.unsubscribe(message);
         if let Some(pause) = pause {
             tokio::time::sleep(pause).await;

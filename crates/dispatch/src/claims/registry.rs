@@ -104,7 +104,7 @@ pub(super) struct Outgoing {
 pub(super) struct Ticket {
     number: u64,
     pub(super) link: LinkId,
-    stream: u64,
+    pub(super) stream: u64,
     profile: u64,
     pub(super) hub: longhaul_types::HubId,
     probes: bool,
@@ -174,7 +174,7 @@ impl Registry {
             return Vec::new();
         };
         self.leases.end_stream(id);
-        self.pushes.forget(|stream, _| stream == id);
+        // The reminder returns the pushed items that the stream has not taken.
         let last = self.leave(stream.profile, id);
         let mut messages = Vec::new();
         for node in self.nodes.values_mut() {

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use longhaul_types::PartitionId;
+use longhaul_types::{HubId, PartitionId};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use self::notices::Notices;
-use self::remote_stream::RemoteStream;
+use self::remote_stream::{RemoteStream, put_back};
 use self::second_notices::SecondNotices;
 pub(crate) use self::subscription::Subscription;
 use super::LeasesRequest;
@@ -63,6 +63,8 @@ struct Node {
     streams: Mutex<BTreeMap<u64, Arc<RemoteStream>>>,
     /// Whether the node has announced that it stops.
     stopping: AtomicBool,
+    /// The task hubs of the streams that have closed since then. The node returns the items that did not reach them.
+    closed_streams: Mutex<BTreeMap<u64, HubId>>,
 }
 
 impl Drop for Node {
@@ -145,9 +147,14 @@ impl Server {
         for subscription in node.subscriptions.lock().values() {
             subscription.credits.revoke(returned.stream);
         }
-        let stream = node.streams.lock().get(&returned.stream).cloned();
-        if let Some(stream) = stream {
-            stream.put_back(&returned.tokens);
+        let open = node
+            .streams
+            .lock()
+            .get(&returned.stream)
+            .map(|it| it.state.spec.hub);
+        let closed = || node.closed_streams.lock().get(&returned.stream).copied();
+        if let Some(hub) = open.or_else(closed) {
+            put_back(&self.0.worker_streams, hub, &returned.tokens);
         }
     }
 
@@ -160,6 +167,7 @@ impl Server {
                 subscriptions: Mutex::default(),
                 streams: Mutex::default(),
                 stopping: AtomicBool::new(false),
+                closed_streams: Mutex::default(),
             })
         });
         node.clone()
@@ -268,7 +276,12 @@ impl Server {
         let streams: Vec<_> = {
             let mut streams = node.streams.lock();
             let gone = gone.streams.iter();
-            gone.map(|stream| streams.remove(stream)).collect()
+            let gone = Vec::from_iter(gone.filter_map(|id| streams.remove_entry(id)));
+            if node.stopping.load(Ordering::Relaxed) {
+                let hubs = gone.iter().map(|(id, stream)| (*id, stream.state.spec.hub));
+                node.closed_streams.lock().extend(hubs);
+            }
+            gone
         };
         drop(streams);
         for profile in &gone.profiles {

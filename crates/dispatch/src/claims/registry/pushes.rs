@@ -71,6 +71,9 @@ impl Registry {
             unsent,
             ..
         } = pushed;
+        if !self.streams.contains_key(&stream) {
+            return self.undeliverable(from, stream, &items);
+        }
         let mut nodes = self.nodes.values();
         let is_claiming = nodes.any(|it| {
             it.reservations
@@ -116,6 +119,27 @@ impl Registry {
             tokens,
         };
         (!returned.tokens.is_empty()).then_some((node.link, returned))
+    }
+
+    /// Returns a message with the activities among these items if their stream has closed. While this node stops, the leader
+    /// would otherwise keep their leases for a worker that never got them.
+    pub(in crate::claims) fn undeliverable(
+        &self,
+        from: NodeId,
+        stream: u64,
+        items: &[EncodedItem],
+    ) -> Option<Return> {
+        if self.streams.contains_key(&stream) {
+            return None;
+        }
+        let kind = WorkKind::Activity;
+        let activities = items.iter().filter(|it| it.kind == kind);
+        let returned = Returned {
+            stream,
+            kind,
+            tokens: activities.map(|it| it.token.clone()).collect(),
+        };
+        (!returned.tokens.is_empty()).then_some((self.nodes.get(&from)?.link, returned))
     }
 
     /// Hands a stream the pushed items that are within its limits. Returns whether some are left.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use longhaul_types::{HashRange, PartitionId};
+use longhaul_types::{HashRange, HubId, PartitionId};
 
 use super::notices::Notices;
 use super::subscription::Subscription;
@@ -113,27 +113,37 @@ impl RemoteStream {
 
     /// Abandons an item that cannot be delivered. It is offered again after a delay.
     pub(super) fn give_back(&self, claimed: &Claimed) {
-        self.abandon(claimed.token(), AbandonDelay::Backoff);
+        let hub = self.state.spec.hub;
+        abandon(
+            &self.worker_streams,
+            hub,
+            claimed.token(),
+            AbandonDelay::Backoff,
+        );
     }
 
-    /// Queues items again that have not reached the worker, in the same order.
+    /// See [`put_back`].
     pub(super) fn put_back(&self, tokens: &[String]) {
-        for token in tokens.iter().rev() {
-            self.abandon(token, AbandonDelay::None);
-        }
+        put_back(&self.worker_streams, self.state.spec.hub, tokens);
     }
+}
 
-    /// The token is not checked, because it comes from this node, or from one that this node has given it to.
-    fn abandon(&self, token: &str, delay: AbandonDelay) {
-        let (hub, partitions) = (self.state.spec.hub, self.worker_streams.partitions());
-        let Some((id, lease)) = Tokens::instance(token).zip(Tokens::named_lease(token)) else {
-            return;
-        };
-        let hash = HashRange::of(hub, &id);
-        // A replica that is behind still covers the halves that were split off since.
-        for partition in partitions.iter().filter(|it| it.range().covers(hash)) {
-            partition.take_back_undelivered(lease, delay);
-        }
+/// Queues items again that have not reached the worker, in the same order.
+pub(super) fn put_back(worker_streams: &WorkerStreams, hub: HubId, tokens: &[String]) {
+    for token in tokens.iter().rev() {
+        abandon(worker_streams, hub, token, AbandonDelay::None);
+    }
+}
+
+/// The token is not checked, because it comes from this node, or from one that this node has given it to.
+fn abandon(worker_streams: &WorkerStreams, hub: HubId, token: &str, delay: AbandonDelay) {
+    let Some((id, lease)) = Tokens::instance(token).zip(Tokens::named_lease(token)) else {
+        return;
+    };
+    let (hash, partitions) = (HashRange::of(hub, &id), worker_streams.partitions());
+    // A replica that is behind still covers the halves that were split off since.
+    for partition in partitions.iter().filter(|it| it.range().covers(hash)) {
+        partition.take_back_undelivered(lease, delay);
     }
 }
 

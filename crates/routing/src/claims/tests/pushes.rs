@@ -93,6 +93,59 @@ async fn an_item_goes_back_if_the_client_does_not_read() {
     until(|| world.node(ONE).out() == 0).await;
 }
 
+/// Returns a world whose first node has announced that it stops, a waiting stream there, and a turn that the second node leads.
+async fn stopping_world() -> (World, WorkerStream, Claimed) {
+    let world = World::start(&[ONE, TWO]).await;
+    let mut stream = world.node(ONE).stream(5);
+    nothing(&mut stream).await;
+    world.node(TWO).create("a").await;
+    let turn = next(&mut stream).await;
+    world.node(ONE).handler.claims.announce_stop().await;
+    (world, stream, turn)
+}
+
+async fn expect_activity_elsewhere(world: &World) {
+    let mut other = world.node(TWO).stream(5);
+    let claimed = timeout(Duration::from_secs(1), other.next()).await;
+    let claimed = claimed.expect("no wait for a worker that never got it");
+    assert_eq!(claimed.expect("open").kind().name(), "activity");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_node_returns_an_activity_that_was_pushed_as_its_stream_closed() {
+    // The stream closes before, while and after the activity is on its way.
+    for steps in 0..30 {
+        let (world, stream, turn) = stopping_world().await;
+        world.node(TWO).answer_turn(&turn).await;
+        for _ in 0..steps {
+            tokio::task::yield_now().await;
+        }
+        drop(stream);
+        exchange().await;
+        expect_activity_elsewhere(&world).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_node_returns_an_activity_that_a_closed_stream_had_claimed() {
+    let (world, stream, _) = stopping_world().await;
+    drop(stream);
+    let mut local = world.node(TWO).stream(1);
+    world.node(TWO).answer_turn(&next(&mut local).await).await;
+    drop(local);
+    world.node(TWO).handler.held.send_replace(true);
+    let mut claiming = world.node(ONE).stream(5);
+    assert!(
+        timeout(Duration::from_millis(5), claiming.next())
+            .await
+            .is_err()
+    );
+    assert_eq!(world.node(TWO).partition().figures().queued, 0, "leased");
+    drop(claiming);
+    world.node(TWO).handler.held.send_replace(false);
+    expect_activity_elsewhere(&world).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_large_item_is_claimed() {
     let world = World::start(&[ONE, TWO]).await;
