@@ -30,7 +30,7 @@ class Signer:
 
     def token(self, issuer: str, subject: str, **claims: Any) -> str:
         claims |= {"iss": issuer, "aud": AUDIENCE, "sub": subject, "exp": int(time.time()) + 3600}
-        return jwt.encode(claims, self._key, algorithm="ES256")
+        return jwt.encode(claims, jwt.Key.load(self._key, "ES256"), algorithm="ES256")
 
 
 class GuardedNode(ConfiguredServer):

@@ -62,7 +62,7 @@ class SecureServer(Server):
         keys = directory / "issuer.json"
         keys.write_text(json.dumps({"keys": [ECAlgorithm.to_jwk(issuer.public_key(), as_dict=True)]}))
         claims = {"iss": ISSUER, "aud": AUDIENCE, "sub": SUBJECT, "exp": int(time.time()) + 3600}
-        self.token.write_text(jwt.encode(claims, issuer, algorithm="ES256"))
+        self.token.write_text(jwt.encode(claims, jwt.Key.load(issuer, "ES256"), algorithm="ES256"))
         (directory / "longhaul.toml").write_text(f"""
 [auth]
 anonymous = "none"
