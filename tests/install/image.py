@@ -39,7 +39,8 @@ class Image:
 
 def unpack(image: Image, directory: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(image.layer)) as layer:
-        layer.extractall(directory / "root", numeric_owner=True)
+        # The default filter would drop the owners and modes.
+        layer.extractall(directory / "root", numeric_owner=True, filter="fully_trusted")
     start = image.config["config"]
     user, group = start["User"].split(":")
     (directory / "start").write_text("".join(
