@@ -39,6 +39,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 @pytest.fixture
 def hub(server: Server) -> Iterator[Hub]:
     hub = Hub(server.address, f"skip-{uuid.uuid4().hex[:12]}")
+    # The CLI does not create it, and may be faster than the worker.
+    server.prints(f"hub create {hub.name}")
     yield hub
     hub.close()
 
