@@ -26,6 +26,9 @@ impl FeatureLevel {
     /// The level of release 0.6.
     pub const V0_6: Self = Self(Feature::DataFormat6.protocol());
 
+    /// The level of the previous release. New data starts here, and older data is raised to it.
+    pub const BASELINE: Self = Self::V0_5;
+
     /// The level with all features of this build.
     pub const CURRENT: Self = Self(Release::Current.protocol());
 
