@@ -64,8 +64,8 @@ class Node(ConfiguredServer):
         super().__init__(Path(self.name).resolve(), Path(f"{self.name}.toml"), port=8080)
         self._shell = shell
         self.settings: dict[str, Any] = {
-            # Keeps the default shutdown grace, because a worker can take two seconds to reconnect while a client waits.
-            "node": {"data_dir": str(self.data)},
+            # Shorter than a worker may take to reconnect, so that stopping nodes end waits and the client must retry them.
+            "node": {"data_dir": str(self.data), "shutdown_grace": "1s"},
             "cluster": {"name": self.name, "peers": [f"node-{each}={address(each)}:8081" for each in NODES]},
             "listen": {"grpc": f"{self.host}:8080", "dashboard": f"{self.host}:8082", "metrics": f"{self.host}:9090"},
             "auth": {"anonymous": "admin"},

@@ -2,6 +2,9 @@
 //!
 //! If the connection were closed instead, clients would not know whether to call again.
 //!
+//! A wait that has its result always delivers it. Its headers are sent by then, and gRPC does not retry a call that has
+//! received headers, so a status in place of the result would reach the application.
+//!
 //! Also reports whether a long call has ended here, or because its client or a proxy has cancelled it.
 
 use std::convert::Infallible;
@@ -16,6 +19,9 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
+
+/// The only long method whose response is a stream.
+const STREAMING_METHOD: &str = "/GetWorkItems";
 
 /// Resolves when a call has to end, with the status for the client.
 pub type Ending = BoxFuture<'static, Status>;
@@ -96,6 +102,7 @@ where
         };
         let call = self.endings.of(&parts).map(|ending| LongCall {
             ending,
+            is_stream: parts.path.ends_with(STREAMING_METHOD),
             on_end: self.endings.on_end(&parts),
         });
         EndableAnswer {
@@ -108,6 +115,8 @@ where
 /// A long call in progress.
 struct LongCall {
     ending: Ending,
+    /// Whether the call can still be ended once its response has begun.
+    is_stream: bool,
     /// `None` once it was called.
     on_end: Option<OnEnd>,
 }
@@ -165,7 +174,7 @@ where
     }
 }
 
-/// The body of a response. It ends early, with a status, when the call has to end.
+/// The body of a response. That of a stream ends early, with a status, when the call has to end.
 struct EndableBody {
     /// `None` once it has ended.
     body: Option<Body>,
@@ -185,7 +194,9 @@ impl HttpBody for EndableBody {
             return Poll::Ready(None);
         };
         // Checked before the body, because a stream that always has something to send would never end otherwise.
-        if let Poll::Ready(status) = call.ending.as_mut().poll(cx) {
+        if call.is_stream
+            && let Poll::Ready(status) = call.ending.as_mut().poll(cx)
+        {
             call.ended(EndedBy::Server);
             // Drop the stream now, so that it releases its work items. The transport may keep the response for longer.
             *body = None;
@@ -326,6 +337,8 @@ mod tests {
         .await;
         when.cancel();
         let Ok(response) = parked.await;
+        // Clients retry only a response that consists of its status.
+        assert!(response.body().is_end_stream());
         let status = Status::from_header_map(response.headers()).expect("refused");
         assert_eq!(
             (status.code(), status.message()),
@@ -337,7 +350,7 @@ mod tests {
     async fn stream_ends_with_the_status_and_is_dropped() {
         let when = CancellationToken::new();
         let (mut items, taken) = mpsc::channel(1);
-        let Ok(response) = call(Some(streamed(taken)), &when, "/Stream").await;
+        let Ok(response) = call(Some(streamed(taken)), &when, STREAMING_METHOD).await;
         let mut body = response.into_body();
         items.try_send("item").expect("room");
         let frame = body.frame().await.expect("open").expect("no error");
@@ -358,11 +371,34 @@ mod tests {
     async fn stream_that_is_never_silent_ends_too() {
         let when = CancellationToken::new();
         let endless = streamed(futures::stream::repeat("item"));
-        let Ok(response) = call(Some(endless), &when, "/Stream").await;
+        let Ok(response) = call(Some(endless), &when, STREAMING_METHOD).await;
         when.cancel();
         let ended = tokio::time::timeout(Duration::from_secs(20), ending_of(response.into_body()));
         let status = ended.await.expect("it ends").expect("with a status");
         assert_eq!(status.code(), Code::NotFound);
+    }
+
+    #[tokio::test]
+    async fn a_wait_that_has_its_result_delivers_it_although_it_has_to_end() {
+        for frames_before in 0..2 {
+            let when = CancellationToken::new();
+            let mut ok = HeaderMap::new();
+            Status::ok("").add_header(&mut ok).expect("valid");
+            let frames = [Frame::data(Bytes::from("result")), Frame::trailers(ok)];
+            let result = StreamBody::new(futures::stream::iter(frames.map(Ok::<_, Status>)));
+            let Ok(response) = call(Some(Body::new(result)), &when, "/Wait").await;
+            let (mut body, mut sent) = (response.into_body(), Vec::new());
+            for _ in 0..frames_before {
+                sent.push(body.frame().await.expect("open").expect("no error"));
+            }
+            when.cancel();
+            while let Some(frame) = body.frame().await {
+                sent.push(frame.expect("no error"));
+            }
+            assert_eq!(sent[0].data_ref(), Some(&Bytes::from("result")));
+            let status = sent[1].trailers_ref().and_then(Status::from_header_map);
+            assert_eq!(status.map(|it| it.code()), Some(Code::Ok));
+        }
     }
 
     #[tokio::test]
@@ -392,11 +428,11 @@ mod tests {
 
         drop(watched(None, &when, "/Parked"));
         assert_eq!(last_end(), [EndedBy::Other]);
-        let Ok(response) = watched(open(), &when, "/Stream").await;
+        let Ok(response) = watched(open(), &when, STREAMING_METHOD).await;
         assert_eq!(last_end(), []);
         drop(response);
         assert_eq!(last_end(), [EndedBy::Other]);
-        let Ok(response) = watched(complete(), &when, "/Stream").await;
+        let Ok(response) = watched(complete(), &when, STREAMING_METHOD).await;
         ending_of(response.into_body()).await;
         assert_eq!(last_end(), [EndedBy::Server]);
         let Ok(_refused) = watched(None, &when, "/Refused").await;
@@ -404,7 +440,7 @@ mod tests {
         drop(watched(open(), &when, "/Brief").await);
         assert_eq!(last_end(), []);
 
-        let Ok(response) = watched(open(), &when, "/Stream").await;
+        let Ok(response) = watched(open(), &when, STREAMING_METHOD).await;
         let parked = watched(None, &when, "/Parked");
         when.ended.cancel();
         ending_of(response.into_body()).await;
