@@ -117,7 +117,17 @@ def test_a_changed_input_fails_the_build(stage: Stage, steps: str, code: int):
 def test_strict_refuses_an_exception_after_the_wait(stage: Stage):
     checked = report(10, stage.endpoint, "--strict", program=PYTHON, plan={"Order": "act:Reserve event:go throw"})
     assert [(it["kind"], it["examples"], it["details"]) for it in checked["items"]] == [
-        ("throws", ["done"], ["The worker says: builtins.ValueError: a bug"])]
+        ("throws", ["done"], ["The worker reports builtins.ValueError (add --show-data to see the message)"])]
+
+
+@pytest.mark.parametrize("output", ["table", "wide", "json", "jsonl", "yaml"])
+@pytest.mark.parametrize(("steps", "data"), [("throw", "a bug"), ("crash:order-3", "last words")])
+def test_what_the_worker_says_is_printed_only_on_request(stage: Stage, output: str, steps: str, data: str):
+    options = stage.endpoint, "-q", "id:order-3", "-o", output
+    hidden, shown = (replay(*options, *more, program=PYTHON, plan=before_order(steps)) for more in ([], ["--show-data"]))
+    assert (hidden.returncode, shown.returncode) == (10, 10)
+    assert data not in hidden.stdout + hidden.stderr and "--show-data" in hidden.stdout
+    assert data in shown.stdout
 
 
 def test_an_activity_that_the_filters_exclude_is_named(stage: Stage):
@@ -161,7 +171,7 @@ def test_more_instances_than_a_page_are_counted_once(tmp_path: Path):
 
 
 def test_a_crash_blames_only_its_instance(stage: Stage):
-    checked = report(10, stage.endpoint, program=PYTHON, plan=before_order("crash:order-3"))
+    checked = report(10, stage.endpoint, "--show-data", program=PYTHON, plan=before_order("crash:order-3"))
     [item] = checked["items"]
     assert (item["kind"], item["examples"], checked["checked"]) == ("crashes", ["order-3"], 20)
     assert (item["details"][0], item["details"][-1]) == ("The application ended with exit status: 3.", "| last words")

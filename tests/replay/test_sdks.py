@@ -74,7 +74,7 @@ class EverySdk:
     @pytest.fixture(scope="class")
     @classmethod
     def found(cls, filled: Filled) -> list[dict]:
-        checked = report(10, filled.stage.endpoint, program=filled.program, plan=NEW)
+        checked = report(10, filled.stage.endpoint, "--show-data", program=filled.program, plan=NEW)
         assert checked["checked"] == checked["open"]
         return checked["items"]
 

@@ -50,9 +50,11 @@ impl Check {
     /// # Errors
     /// If the port is taken.
     pub fn new(config: Config) -> Result<Self, Error> {
+        let mut report = Report::default();
+        report.shows_data = config.shows_data;
         Ok(Self {
             worker: Worker::new(config)?,
-            report: Report::default(),
+            report,
             batch: Vec::new(),
             batch_bytes: 0,
             losses: BTreeMap::new(),

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::detail::Detail;
+
 /// The weight of a finding, the heaviest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -78,10 +80,8 @@ pub(crate) struct Finding {
     #[serde(flatten)]
     pub(crate) cause: Cause,
     /// Errors, program output and changed inputs. These vary by instance, so they do not affect grouping.
-    pub(crate) details: Vec<String>,
-    /// The old and the new input of a step. They are real data, so a report has them only on request.
     #[serde(skip)]
-    pub(crate) inputs: Option<String>,
+    pub(crate) details: Vec<Detail>,
 }
 
 impl Finding {
@@ -98,11 +98,10 @@ impl Finding {
         Self {
             cause,
             details: Vec::new(),
-            inputs: None,
         }
     }
 
-    pub(crate) fn with(mut self, details: impl IntoIterator<Item = String>) -> Self {
+    pub(crate) fn with(mut self, details: impl IntoIterator<Item = Detail>) -> Self {
         self.details.extend(details);
         self
     }

@@ -12,6 +12,7 @@ use longhaul_contract::sidecar::{
     OrchestratorStartedEvent,
 };
 use longhaul_types::excerpt;
+use prost::Message;
 use prost_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -103,6 +104,28 @@ impl History {
             _ => None,
         });
         results.collect()
+    }
+
+    /// Returns all data that the orchestration has received, as one text; `None` if some of it is stored elsewhere.
+    pub(crate) fn received(&self) -> Option<String> {
+        if self.has_blobs {
+            return None;
+        }
+        let mut text = self.instance.clone();
+        for event in &self.events {
+            if Step::recorded(event).is_some() {
+                continue;
+            }
+            let mut event = event.clone();
+            // The name of the orchestration would hide fields such as `order_size`.
+            if let Some(EventType::ExecutionStarted(start)) = &mut event.event_type {
+                start.name.clear();
+            }
+            // The encoding has each text as it is, whichever field of whichever event contains it.
+            text.push('\n');
+            text += &String::from_utf8_lossy(&event.encode_to_vec());
+        }
+        Some(text)
     }
 
     pub(crate) fn has_messages(&self) -> bool {

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! `history`, `verdict`, `finding`, `report` and `sample` are pure. This crate has no client of a server, so nothing that
-//! the program sends can reach a task hub.
+//! the program sends can reach a task hub. Reports end up in CI logs, so text that may contain real data enters them only as a
+//! `detail`, which hides it by default.
 //!
 //! An instance gets up to two turns, whose only new event is `OrchestratorStarted`:
 //!
@@ -17,7 +18,9 @@
 //! | bare | without the events that began activities, timers and sub-orchestrations | all steps of the code, because the SDK returns them as actions. Java and Go do not compare them with the history themselves |
 //! | whole | as a server would send it | what the SDK would really do |
 
+mod changed_fields;
 mod check;
+mod detail;
 mod endpoint;
 pub mod environment;
 mod error;

@@ -6,13 +6,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_http_types::is_non_determinism_error;
 use longhaul_types::excerpt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub use self::outcome::{Policy, Verdict};
 use crate::Source;
+use crate::detail::Detail;
 use crate::finding::{Cause, Finding, Kind, Severity};
 use crate::history::{History, Orchestration};
 
@@ -44,6 +44,8 @@ struct NotBegun {
 /// The result of a check. Its size depends on the number of orchestrations, but not on that of instances.
 #[derive(Debug, Default)]
 pub struct Report {
+    /// Whether findings show real data.
+    pub(crate) shows_data: bool,
     omitted: Omitted,
     /// Names of the calls that the program has made as a client.
     pub(crate) held_calls: BTreeSet<String>,
@@ -221,17 +223,6 @@ impl Report {
         text
     }
 
-    /// Adds the values of changed inputs to the findings.
-    pub fn show_inputs(&mut self) {
-        for group in self
-            .sections
-            .values_mut()
-            .flat_map(|it| it.groups.values_mut())
-        {
-            group.finding.details.extend(group.finding.inputs.take());
-        }
-    }
-
     /// Returns the lines of the findings, the heaviest first. The first line of each has its severity as a label.
     pub fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
@@ -243,8 +234,12 @@ impl Report {
                 // The SDK's error only repeats the difference at length. The JSON report still has it.
                 let details = details
                     .iter()
-                    .filter(|it| cause.difference.is_none() || !is_non_determinism_error(it));
-                lines.extend(details.map(|it| ("", it.clone())));
+                    .filter(|it| cause.difference.is_none() || !it.is_non_determinism_error());
+                lines.extend(
+                    self.texts(details)
+                        .into_iter()
+                        .map(|it| ("", it.to_owned())),
+                );
                 let (example, remedy) = (&group.examples[0], group.remedy());
                 lines.push(("", format!("For example {example}. {remedy}")));
             }
@@ -262,6 +257,7 @@ impl Report {
         let groups = self.sections.values().flat_map(|it| it.groups.values());
         let findings = groups.map(|group| {
             let (mut json, kind) = (json!(group), group.finding.cause.kind);
+            json["details"] = json!(self.texts(&group.finding.details));
             json["severity"] = json!(kind.severity());
             json["text"] = json!(self.headline(group));
             json["remedy"] = json!(group.remedy());
@@ -398,7 +394,7 @@ impl Report {
             Population::Open,
             origin,
             1,
-            Finding::new(Kind::Unreadable).with([detail]),
+            Finding::new(Kind::Unreadable).with([Detail::plain(detail)]),
         );
     }
 
@@ -430,6 +426,19 @@ impl Report {
         if group.examples.len() < EXAMPLES_MAX {
             group.examples.push(example.to_owned());
         }
+    }
+
+    /// Returns the details that the report shows.
+    fn texts<'a>(&self, details: impl IntoIterator<Item = &'a Detail>) -> Vec<&'a str> {
+        let texts = details
+            .into_iter()
+            .filter_map(|it| it.text(self.shows_data));
+        let mut texts = Vec::from_iter(texts);
+        if !self.shows_data {
+            // Two errors may differ only in their messages.
+            texts.dedup();
+        }
+        texts
     }
 
     fn headline(&self, group: &Group) -> String {

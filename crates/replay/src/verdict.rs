@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as ActionType;
 use longhaul_contract::sidecar::{
@@ -14,19 +14,13 @@ use longhaul_types::excerpt;
 use prost_types::Timestamp;
 use serde_json::Value;
 
+use crate::changed_fields::{self, Inputs};
+use crate::detail::{Detail, type_name};
 use crate::finding::{Difference, Finding, Kind, Severity};
-use crate::history::{History, State, Step, Steps};
-
-/// Maximum length of an error of the program in a report, in characters.
-const ERROR_CHARS_MAX: usize = 1_000;
+use crate::history::{Call, History, State, Step, Steps};
 
 /// Maximum length of an input in a report, in characters.
 const INPUT_CHARS_MAX: usize = 80;
-
-/// Maximum number of the changed fields of an input that a report names.
-const FIELDS_MAX: usize = 10;
-/// A key with more digits is taken for an ID rather than the name of a field.
-const NAME_DIGITS_MAX: usize = 3;
 
 /// The outcome of a turn.
 #[derive(Debug, Clone)]
@@ -140,7 +134,7 @@ pub(crate) fn whole(history: &History, suspicion: Suspicion, reply: &Reply) -> V
 pub(crate) fn exception(history: &History, reply: &Reply) -> Option<Finding> {
     let found = actions(history, reply).err()?;
     let has_thrown = matches!(found.cause.kind, Kind::Fails | Kind::Stuck | Kind::Crashes);
-    let is_mismatch = found.details.iter().any(|it| is_non_determinism_error(it));
+    let is_mismatch = found.details.iter().any(Detail::is_non_determinism_error);
     // A worker also fails a turn whose payloads it cannot download.
     (has_thrown && !is_mismatch && !history.has_blobs)
         .then(|| Finding::about(Kind::Throws, found.cause.subject).with(found.details))
@@ -151,36 +145,36 @@ pub(crate) fn changed_input(history: &History, reply: &Reply) -> Option<Finding>
     let asked = Step::asked(actions(history, reply).ok()?);
     match first_difference(history, &asked, None) {
         Some(_) => None,
-        None => find_other_input(&history.steps(), &asked),
+        None => find_other_input(history, &asked),
     }
 }
 
 /// Returns the actions of a turn that has succeeded, or else what has happened.
 fn actions<'a>(history: &History, reply: &'a Reply) -> Result<&'a [OrchestratorAction], Finding> {
-    let said = |error: &str| {
-        let error = Vec::from_iter(error.split_whitespace()).join(" ");
-        [format!(
-            "The worker says: {}",
-            excerpt::beginning(&error, ERROR_CHARS_MAX)
-        )]
-    };
     Err(match reply {
         Reply::Actions(actions) => match ending(actions) {
             Some(end) if end.orchestration_status() == OrchestrationStatus::Failed => {
                 let failure = end.failure_details.clone().unwrap_or_default();
-                let error = format!("{}: {}", failure.error_type, failure.error_message);
-                Finding::about(Kind::Fails, excerpt::of(&failure.error_type)).with(said(&error))
+                let kind = type_name(&failure.error_type).unwrap_or_default();
+                let error = Detail::error(&failure.error_type, &failure.error_message);
+                Finding::about(Kind::Fails, kind).with([error])
             }
             _ => return Ok(actions),
         },
         Reply::Excluded | Reply::Rejected => Finding::about(Kind::NotTaken, &history.orchestration),
-        Reply::GivenBack(reason) => Finding::new(Kind::Stuck).with(said(reason)),
+        Reply::GivenBack(reason) => Finding::new(Kind::Stuck).with([Detail::error("", reason)]),
         Reply::NoBlobStore => Finding::new(Kind::Blobs),
         Reply::TooLarge => Finding::new(Kind::TooLarge),
         Reply::Lost(Loss::Silence) => Finding::new(Kind::Hangs),
-        Reply::Lost(Loss::Crash { how, output }) => Finding::new(Kind::Crashes)
-            .with([format!("The application {how}.")])
-            .with(output.lines().map(|line| format!("| {line}"))),
+        Reply::Lost(Loss::Crash { how, output }) => {
+            let ended = format!("The application {how}");
+            let ended = match output.is_empty() {
+                true => Detail::plain(format!("{ended}.")),
+                false => Detail::summarized(format!("{ended}."), &ended, "its last output"),
+            };
+            let output = output.lines().map(|line| Detail::data(format!("| {line}")));
+            Finding::new(Kind::Crashes).with([ended]).with(output)
+        }
     })
 }
 
@@ -218,10 +212,9 @@ fn compare(history: &History, asked: &Steps<'_>, ending_id: Option<i32>) -> Bare
     if let Some(difference) = first_difference(history, asked, ending_id) {
         return Bare::Differs(difference);
     }
-    let recorded = history.steps();
-    let found = match find_other_input(&recorded, asked) {
+    let found = match find_other_input(history, asked) {
         Some(note) => Some(find_moved(history, asked).unwrap_or(note)),
-        None => find_other_time(&recorded, asked),
+        None => find_other_time(&history.steps(), asked),
     };
     Bare::Undecided(Suspicion::None(found))
 }
@@ -288,9 +281,9 @@ fn find_moved(history: &History, asked: &Steps<'_>) -> Option<Finding> {
 }
 
 /// Returns the first changed input, or else the first one that has only gained fields.
-fn find_other_input(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> {
+fn find_other_input(history: &History, asked: &Steps<'_>) -> Option<Finding> {
     let mut added = None;
-    for (id, step) in recorded {
+    for (id, step) in &history.steps() {
         let (Step::Activity(a) | Step::Child(a), Some(Step::Activity(b) | Step::Child(b))) =
             (step, asked.get(id))
         else {
@@ -300,10 +293,8 @@ fn find_other_input(recorded: &Steps<'_>, asked: &Steps<'_>) -> Option<Finding> 
             continue;
         }
         let values = [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok());
-        let finding = |kind| Finding {
-            inputs: Some(input_change(a.input, b.input)),
-            ..Finding::about(kind, step).with([changed_fields(a.name, &values)])
-        };
+        let finding =
+            |kind| Finding::about(kind, step).with(changed_input_details(history, [a, b], &values));
         match &values {
             [Some(old), Some(new)] if extends(old, new) => {
                 added.get_or_insert_with(|| finding(Kind::AddedFields));
@@ -351,52 +342,22 @@ fn canonical(payload: Option<&str>) -> Option<String> {
     })
 }
 
-/// Names the fields in which two inputs differ, without their values.
-fn changed_fields(name: &str, [old, new]: &[Option<Value>; 2]) -> String {
-    let mut paths = BTreeSet::new();
-    collect_differences(String::new(), old.as_ref(), new.as_ref(), &mut paths);
-    paths.remove("");
-    let mut named = Vec::from_iter(
-        paths
-            .iter()
-            .take(FIELDS_MAX)
-            .map(|it| it.trim_start_matches('.')),
-    );
-    named.extend((paths.len() > FIELDS_MAX).then_some("…"));
-    let place = if named.is_empty() { "" } else { " in " };
-    format!(
-        "input of `{}` changed{place}{}",
-        excerpt::of(name),
-        named.join(", ")
-    )
-}
-
-fn collect_differences(
-    path: String,
-    old: Option<&Value>,
-    new: Option<&Value>,
-    paths: &mut BTreeSet<String>,
-) {
-    match (old, new) {
-        _ if old == new => {}
-        (Some(Value::Object(old)), Some(Value::Object(new))) => {
-            for key in BTreeSet::from_iter(old.keys().chain(new.keys())) {
-                // The keys of a map are data too, such as account numbers or addresses.
-                let is_name = key.len() <= INPUT_CHARS_MAX
-                    && key.starts_with(char::is_alphabetic)
-                    && key.chars().all(|it| it.is_alphanumeric() || it == '_')
-                    && key.matches(char::is_numeric).count() <= NAME_DIGITS_MAX;
-                let name = if is_name { key } else { "*" };
-                collect_differences(format!("{path}.{name}"), old.get(key), new.get(key), paths);
-            }
-        }
-        (Some(Value::Array(old)), Some(Value::Array(new))) if old.len() == new.len() => {
-            for (old, new) in old.iter().zip(new) {
-                collect_differences(format!("{path}[]"), Some(old), Some(new), paths);
-            }
-        }
-        _ => drop(paths.insert(path)),
-    }
+/// Describes how the input of a step has changed.
+fn changed_input_details(
+    history: &History,
+    [old, new]: [&Call<'_>; 2],
+    values: &Inputs,
+) -> [Detail; 2] {
+    let changed = format!("input of `{}` changed", excerpt::of(old.name));
+    let fields = changed_fields::without_data(values, history.received().as_deref());
+    [
+        Detail::summarized(
+            format!("{changed}{}", changed_fields::all(values)),
+            &format!("{changed}{fields}"),
+            "all keys and the values",
+        ),
+        Detail::data(input_change(old.input, new.input)),
+    ]
 }
 
 /// Shows two inputs. Long ones are cut to the part around their first difference.

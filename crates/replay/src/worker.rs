@@ -11,6 +11,7 @@ use longhaul_contract::sidecar::{OrchestratorAction, WorkItem, WorkItemFilters, 
 use prost::Message;
 use tokio::time::{Instant, timeout};
 
+use crate::detail::SHOW_DATA;
 use crate::endpoint::{Call, Calls, Endpoint, Stream};
 use crate::guard::Guard;
 use crate::history::{Form, History, Orchestration, Step};
@@ -52,6 +53,8 @@ pub struct Config {
     pub connect_timeout: Duration,
     /// Time in which it must answer one of its turns.
     pub turn_timeout: Duration,
+    /// Whether reports and errors may contain real data: payloads, keys of maps, error messages and the program's output.
+    pub shows_data: bool,
 }
 
 /// The program as a worker. It starts with the first turn.
@@ -60,6 +63,8 @@ pub(crate) struct Worker {
     endpoint: Endpoint,
     guard: Guard,
     running: Option<Running>,
+    /// Whether any start of the program has received a history.
+    has_seen_data: bool,
     /// Names of the activities that its orchestrations have called.
     activities: BTreeSet<String>,
 }
@@ -102,6 +107,7 @@ impl Worker {
             config,
             endpoint,
             running: None,
+            has_seen_data: false,
             activities: BTreeSet::new(),
         })
     }
@@ -146,6 +152,7 @@ impl Worker {
             Some(running) => running,
             None => self.start().await?,
         };
+        self.has_seen_data = true;
         let mut turns = Vec::from_iter(histories.iter().map(|history| Turn {
             history,
             stream: 0,
@@ -247,8 +254,11 @@ impl Worker {
                  service there, add --allow-port"
             );
         }
-        for line in program.kill().await.lines() {
-            reason += &format!("\n| {line}");
+        let output = program.kill().await;
+        if self.config.shows_data || !self.has_seen_data {
+            reason.extend(output.lines().map(|line| format!("\n| {line}")));
+        } else if !output.is_empty() {
+            reason += &format!(". Add {SHOW_DATA} to see its output");
         }
         Err(Error::NoWorker(reason))
     }

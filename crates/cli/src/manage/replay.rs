@@ -61,9 +61,10 @@ pub struct ReplayArgs {
     #[arg(long)]
     allow_changed_input: bool,
 
-    /// Print the old and new values of changed inputs, which can contain real data [default: only the names of the fields]
+    /// Print error messages, the output of a crashed worker, and the keys and values of changed inputs. All of
+    /// these can contain real data
     #[arg(long)]
-    show_inputs: bool,
+    show_data: bool,
 
     /// Exit with 0 if there are no histories to check or save
     #[arg(long)]
@@ -142,7 +143,7 @@ impl ReplayArgs {
             }
             session.tell(said);
         }
-        let (mut report, source) = match self.from.as_ref().or(self.save.as_ref()) {
+        let (report, source) = match self.from.as_ref().or(self.save.as_ref()) {
             Some(dir) => (
                 self.check_saved(dir, running, session).await?,
                 Source::TaskHub,
@@ -151,9 +152,6 @@ impl ReplayArgs {
         };
         // Ends the program.
         *running = None;
-        if self.show_inputs {
-            report.show_inputs();
-        }
         let policy = Policy {
             fails_on_warnings: self.strict,
             allows_changed_input: self.allow_changed_input,
@@ -262,6 +260,7 @@ impl ReplayArgs {
             allowed_ports: self.allow_port.clone(),
             connect_timeout: self.connect_timeout,
             turn_timeout: self.turn_timeout,
+            shows_data: self.show_data,
         })?;
         if let Some(warning) = check.warning() {
             session.tell(format!("warning: {warning}"));

@@ -14,7 +14,8 @@ use super::{EXECUTION_ID, History, Orchestration, State, Step};
 /// The reason why a text cannot be replayed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unreadable {
-    #[error("it is not an exported history: {0}")]
+    /// The parser's own message is left out, because it quotes the text.
+    #[error("it is not an exported history: line {} is invalid at column {}", .0.line(), .0.column())]
     Json(#[from] serde_json::Error),
     #[error("it lacks event {0}")]
     Gap(u64),
@@ -346,6 +347,15 @@ mod tests {
             let refused = Export::parse(&text).unwrap_err().to_string();
             assert!(refused.starts_with(reason), "{text}: {refused}");
         }
+    }
+
+    #[test]
+    fn the_error_for_a_damaged_export_does_not_quote_it() {
+        let refused = Export::parse(r#"{"index": "zebrafish"}"#).unwrap_err();
+        assert_eq!(
+            refused.to_string(),
+            "it is not an exported history: line 1 is invalid at column 21"
+        );
     }
 
     #[test]

@@ -41,7 +41,7 @@ fn instances_are_grouped_by_cause_with_errors_first() {
     };
     report.add(&order, vec![Finding::new(Kind::OtherTime)]);
     for nth in 1..4_000 {
-        let fails = Finding::new(Kind::Fails).with([format!("error {nth}")]);
+        let fails = Finding::new(Kind::Fails).with([Detail::plain(format!("error {nth}"))]);
         let found = (nth <= 312).then(|| fails.at(difference.clone()));
         report.add(&order, Vec::from_iter(found));
     }
@@ -71,7 +71,7 @@ fn instances_are_grouped_by_cause_with_errors_first() {
 #[test]
 fn the_sdks_nondeterminism_error_is_printed_only_if_no_difference_explains_it() {
     const ERROR: &str = "NonDeterminismError: Failed to restore orchestration state";
-    let fails = || Finding::new(Kind::Fails).with([ERROR.to_owned()]);
+    let fails = || Finding::new(Kind::Fails).with([Detail::plain(ERROR.to_owned())]);
     let difference = Difference {
         step: 1,
         recorded: "activity Reserve".to_owned(),

@@ -2,17 +2,26 @@
 
 use super::*;
 use crate::testing::{history, reply};
+use crate::{Policy, Report};
 
 /// Stands for the reply to a whole form that must not be needed.
 const UNASKED: &str = "unasked";
 
 fn findings(words: &str, to_bare: &str, to_whole: &str) -> Vec<Finding> {
-    let history = history(words);
-    match bare(&history, &reply(to_bare)) {
+    judged(&history(words), &reply(to_bare), || reply(to_whole))
+}
+
+fn judged(history: &History, to_bare: &Reply, to_whole: impl FnOnce() -> Reply) -> Vec<Finding> {
+    match bare(history, to_bare) {
         Bare::Decided(found) => Vec::from_iter(found),
-        Bare::Differs(difference) => vec![consequence(&history, &reply(to_whole)).at(difference)],
-        Bare::Undecided(suspicion) => whole(&history, suspicion, &reply(to_whole)),
+        Bare::Differs(difference) => vec![consequence(history, &to_whole()).at(difference)],
+        Bare::Undecided(suspicion) => whole(history, suspicion, &to_whole()),
     }
+}
+
+fn texts(found: &Finding, shows_data: bool) -> Vec<String> {
+    let texts = found.details.iter().filter_map(|it| it.text(shows_data));
+    texts.map(str::to_owned).collect()
 }
 
 fn check(cases: &[(&str, &str, &str, &str)]) {
@@ -173,22 +182,55 @@ fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
 
 #[test]
 fn a_changed_input_keeps_its_values_out_of_the_details() {
-    let found = findings("act:a:old", "act:a:new", "").remove(0);
-    assert_eq!(found.details, ["input of `a` changed"]);
-    assert_eq!(found.inputs.as_deref(), Some("old → new"));
+    let found = findings(r#"act:a:{"size":1}"#, r#"act:a:{"size":2}"#, "").remove(0);
+    assert_eq!(
+        texts(&found, false),
+        ["input of `a` changed in size (add --show-data to see all keys and the values)"]
+    );
+    assert_eq!(
+        texts(&found, true),
+        ["input of `a` changed in size", r#"{"size":1} → {"size":2}"#]
+    );
     assert_eq!(input_change(None, Some("[\n1]")), "(none) → [ 1]");
 }
 
 #[test]
-fn changed_fields_are_named_without_values_or_the_keys_of_maps() {
-    let old =
-        r#"{"size": 10, "same": 1, "items": [{"card": "4111"}], "by": {"jo@example.com": 1}}"#;
-    let new = r#"{"size": 20, "same": 1, "items": [{"card": "5500"}], "by": {"jo@example.com": 2}, "added": 1}"#;
-    let named = changed_fields("a", &[old, new].map(|it| serde_json::from_str(it).ok()));
-    assert_eq!(
-        named,
-        "input of `a` changed in added, by.*, items[].card, size"
-    );
+fn a_report_contains_real_data_only_on_request() {
+    const MARK: &str = "zebrafish";
+    let crash = Reply::Lost(Loss::Crash {
+        how: "ended with exit status: 2".to_owned(),
+        output: format!("panic: cannot charge {MARK}"),
+    });
+    let planted = |words: &str| words.replace("MARK", MARK);
+    let of = |words| reply(&planted(words));
+    #[rustfmt::skip]
+    let cases = [
+        ("act:A", of("fail:ValueError:MARK"), of("fail:TypeError:MARK")),
+        ("act:A", of("fail:ValueError:MARK"), of("")),
+        ("act:A", of("fail:MARK@example.com"), of("fail:MARK@example.com")),
+        ("act:A", of("act:B"), of("fail:ValueError:MARK")),
+        ("blob:A", of("fail:ValueError:MARK"), of("")),
+        ("act:A", Reply::GivenBack(planted("cannot read MARK")), of("")),
+        ("act:A", crash, of("")),
+        ("act:A:MARK", of("act:A:other"), of("")),
+        ("act:A:{}", of(r#"act:A:{"added":"MARK"}"#), of("")),
+        (r#"act:A done:0:"MARK" act:B:{"MARK":1}"#, of(r#"act:A act:B:{"MARK":2}"#), of("")),
+        (r#"act:A error:MARK act:B:{"by":{}}"#, of(r#"act:A act:B:{"by":{"of_MARK":2}}"#), of("")),
+        (r#"blob:A act:B:{"MARK":1}"#, of(r#"skip act:B:{"MARK":2}"#), of("")),
+    ];
+    for (words, to_bare, to_whole) in cases {
+        let history = history(&planted(words));
+        let mut report = Report::default();
+        report.add(&history, judged(&history, &to_bare, || to_whole));
+        for shows_data in [false, true] {
+            report.shows_data = shows_data;
+            let json = report.json(Policy::default()).to_string();
+            for printed in [format!("{:?}", report.lines()), json] {
+                assert_eq!(printed.contains(MARK), shows_data, "{printed}");
+                assert_eq!(printed.contains("--show-data"), !shows_data, "{printed}");
+            }
+        }
+    }
 }
 
 #[test]
@@ -203,7 +245,7 @@ fn long_inputs_are_cut_around_their_first_difference() {
 
 #[test]
 fn both_errors_are_kept_if_they_differ() {
-    let details = |to_whole| findings("", "fail:A:x", to_whole).remove(0).details;
+    let details = |to_whole| texts(&findings("", "fail:A:x", to_whole)[0], true);
     assert_eq!(details("fail:A:x"), ["The worker says: A: x"]);
     assert_eq!(
         details("fail:B:y"),
