@@ -56,12 +56,13 @@ pub(crate) async fn rows(dashboard: &Dashboard, views: &[InstanceView]) -> Vec<O
 }
 
 fn last_error(error: &retries::LastError) -> LastError {
-    let cause = Cause::of(&error.failure).map(|it| it.in_short());
+    let cause = Cause::of(&error.failure);
     LastError {
         step: error.step.to_string(),
         failures: error.failures,
         at: render::time(error.at),
-        cause: cause.unwrap_or_default(),
+        cause: cause.as_ref().map(Cause::in_short).unwrap_or_default(),
+        error_type: cause.as_ref().and_then(render::error_type),
     }
 }
 

@@ -28,6 +28,7 @@ mod breakdown;
 mod budget;
 mod cache;
 mod caller_trace;
+mod cause_alias;
 mod cluster_admin;
 mod comparison;
 mod connecting;

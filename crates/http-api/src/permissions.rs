@@ -15,6 +15,7 @@ use longhaul_auth::{
 use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview, Redact};
 
 use crate::audit;
+use crate::cause_alias::CauseAliases;
 use crate::refusal::Refusal;
 
 /// The caller of a request that was let through.
@@ -165,25 +166,35 @@ impl Permitted {
         response
     }
 
-    /// Removes from an overview what only those may see who can read instances, and problems of the cluster and of
-    /// other task hubs. The severity still shows whether the cluster has one.
-    pub(crate) fn hide_payloads(&self, overview: &mut Overview) {
+    /// Removes from an overview the error messages that the caller cannot read. A caller who cannot observe the cluster
+    /// also loses the instances of such task hubs, and the problems of the cluster and of other task hubs. The severity
+    /// still shows whether the cluster has one.
+    pub(crate) fn hide_payloads(&self, overview: &mut Overview, aliases: &CauseAliases) {
         let reads = |hub: &str| self.in_hub(hub).has(Right::Read);
+        let diagnoses = |hub: &str| self.observes() || reads(hub);
         for failing in &mut overview.failing {
             if !reads(&failing.hub) {
-                (failing.last_instance, failing.last_message) = (None, None);
+                failing.last_message = None;
+            }
+            if !diagnoses(&failing.hub) {
+                failing.last_instance = None;
             }
         }
         if let Some(causes) = &mut overview.causes {
-            causes.retain(|cause| cause.hub.as_deref().is_some_and(reads));
+            causes.retain(|cause| cause.hub.as_deref().is_some_and(diagnoses));
+            for cause in causes {
+                if !cause.hub.as_deref().is_some_and(reads) {
+                    aliases.redact(cause);
+                }
+            }
         }
         if let Some(attention) = &mut overview.attention {
             attention
                 .groups
-                .retain(|group| group.hub.as_deref().is_some_and(reads));
+                .retain(|group| group.hub.as_deref().is_some_and(diagnoses));
         }
         let oldest = overview.oldest.take();
-        overview.oldest = oldest.filter(|oldest| reads(&oldest.hub));
+        overview.oldest = oldest.filter(|oldest| diagnoses(&oldest.hub));
         if !self.observes() {
             let health = &mut overview.health;
             health

@@ -78,8 +78,11 @@ pub struct LastError {
     pub failures: u32,
     /// Time at which the last attempt failed.
     pub at: Time,
-    /// Beginning of the innermost error of that attempt.
+    /// Beginning of the innermost error of that attempt. Without the `read` permission, only its type.
     pub cause: String,
+    /// Type of that error. The server keeps it to redact `cause`, and does not send it.
+    #[serde(skip)]
+    pub error_type: Option<String>,
 }
 
 /// Why an instance needs attention. If several reasons apply, the first one is reported.

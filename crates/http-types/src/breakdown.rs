@@ -37,7 +37,7 @@ pub struct Breakdown {
 pub struct Cause {
     /// Innermost error. `…` replaces IDs and numbers, which differ between instances.
     pub cause: String,
-    /// Type of that error, if the SDK has passed it on. Without the `read` permission, `cause` contains only this, and `q` is empty.
+    /// Type of that error, if the SDK has passed it on. Without the `read` permission, `cause` contains only this.
     pub error_type: Option<String>,
     /// Task hub; absent if the request names one.
     pub hub: Option<String>,
@@ -61,6 +61,7 @@ pub struct Cause {
     pub other_failed_steps: Option<Vec<FailedStep>>,
     /// Filter that selects exactly these instances from those that the request covers. It starts
     /// with a `cause` term. In the overview, or if not all matches were counted, additional terms
-    /// specify the counted period.
+    /// specify the counted period. Without the `read` permission, the term has an alias of the cause,
+    /// which batch jobs do not accept.
     pub q: String,
 }

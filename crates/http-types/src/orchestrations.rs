@@ -116,8 +116,11 @@ pub struct OrchestrationRow {
     pub custom_status: Option<String>,
     /// Beginning of the error message, if the instance failed.
     pub failure: Option<String>,
-    /// Beginning of the innermost error, if the instance failed.
+    /// Beginning of the innermost error, if the instance failed. Without the `read` permission, only its type.
     pub cause: Option<String>,
+    /// Type of that error. The server keeps it to redact `cause`, and does not send it.
+    #[serde(skip)]
+    pub error_type: Option<String>,
     /// Why the instance needs attention, if it does.
     pub attention: Option<RowAttention>,
     /// The most recent error of a step that the instance is retrying, from the first failure on.

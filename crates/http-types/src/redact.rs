@@ -2,8 +2,8 @@
 //! tags and the types of errors remain.
 
 use crate::{
-    Batch, Breakdown, Cause, ChainLink, FailedStep, OrchestrationRow, Overview, Phrase, Reason,
-    Schedule, ScheduleProblem, Why,
+    Batch, Cause, ChainLink, FailedStep, OrchestrationRow, Overview, Phrase, Reason, Schedule,
+    ScheduleProblem, Why,
 };
 
 /// Stands for a text that was removed.
@@ -35,6 +35,11 @@ fn text(plain: &mut String, parts: &mut Phrase) {
 
 fn optional_text(plain: &mut Option<String>, parts: &mut Phrase) {
     plain.iter_mut().for_each(|plain| text(plain, parts));
+}
+
+/// Returns what remains of an error.
+fn type_or_hidden(error_type: Option<&str>) -> String {
+    error_type.unwrap_or(HIDDEN).to_owned()
 }
 
 impl Redact for Why {
@@ -69,15 +74,9 @@ impl Redact for FailedStep {
     }
 }
 
-impl Redact for Breakdown {
-    fn redact(&mut self) {
-        self.causes.redact();
-    }
-}
-
 impl Redact for Cause {
     fn redact(&mut self) {
-        self.cause = self.error_type.clone().unwrap_or_else(|| HIDDEN.to_owned());
+        self.cause = type_or_hidden(self.error_type.as_deref());
         // It has a hash of the message, from which a short one could be guessed.
         self.q.clear();
         self.other_failed_steps.redact();
@@ -101,9 +100,12 @@ impl Redact for ScheduleProblem {
 
 impl Redact for OrchestrationRow {
     fn redact(&mut self) {
-        (self.custom_status, self.failure, self.cause) = (None, None, None);
+        (self.custom_status, self.failure) = (None, None);
+        if let Some(cause) = &mut self.cause {
+            *cause = type_or_hidden(self.error_type.as_deref());
+        }
         if let Some(error) = &mut self.last_error {
-            error.cause = HIDDEN.to_owned();
+            error.cause = type_or_hidden(error.error_type.as_deref());
         }
     }
 }

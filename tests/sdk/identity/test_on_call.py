@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 import time
 from collections.abc import Iterator
 from datetime import timedelta
@@ -138,17 +139,24 @@ def test_an_operator_diagnoses_without_seeing_any_planted_value(node: GuardedNod
     key_file.write_text(operator)
     seen = {path: node.call("GET", path, operator) for path in readable_paths()}
     assert [path for path, response in seen.items() if MARK in response.text] == []
-    redacted = [*(f"orchestrations/{it}/why" for it in ("failed", "parent", "retrying")), "breakdown", "schedules/nightly"]
+    redacted = [*(f"orchestrations/{it}/why" for it in ("failed", "parent", "retrying")), "orchestrations", "breakdown",
+                "schedules/nightly"]
     for path in (f"hubs/orders/{it}" for it in redacted):
         assert seen[path].ok and MARK in node.call("GET", path, node.admin_key).text, path
     for path in "attention", "schedules", "queues/payments/tenants", "entities/%40account%40a/why":
         assert seen[f"hubs/orders/{path}"].ok, path
     assert "charge" in seen["hubs/orders/orchestrations/failed/why"].text
     assert "ValueError" in seen["hubs/orders/breakdown"].text
-    causes = node.run("instance", "causes", "--hub", "orders", "--key-file", str(key_file)).stdout
-    assert "ValueError" in causes and "instance list" not in causes
-    # The counts for a filter would reveal whether a guess is right.
-    assert node.call("GET", f"hubs/orders/breakdown?q=error:{MARK}", operator).status_code == 403
+    for command in "causes", "attention":
+        printed = node.run("instance", command, "--hub", "orders", "--key-file", str(key_file)).stdout
+        suggested = re.findall(r"longhaul (instance list .*)", printed)
+        assert suggested and MARK not in printed, printed
+        for line in suggested:
+            listed = node.run(*shlex.split(line), "--key-file", str(key_file), "-o", "json")
+            assert listed.returncode == 0 and "instanceId" in listed.stdout and MARK not in listed.stdout, listed
+    # The matches of a filter would reveal whether a guess is right.
+    for route in "breakdown", "orchestrations":
+        assert node.call("GET", f"hubs/orders/{route}?q=error:{MARK}", operator).status_code == 403
 
 
 def test_the_support_bundle_has_no_planted_value_or_key(node: GuardedNode):

@@ -115,7 +115,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}/queues/{name}/series", DIAGNOSE),
     ("GET", "/api/v1/hubs/{hub}/queues/{name}/tenants", DIAGNOSE),
     // Orchestrations.
-    ("GET", "/api/v1/hubs/{hub}/orchestrations", READ),
+    ("GET", "/api/v1/hubs/{hub}/orchestrations", DIAGNOSE),
     ("POST", "/api/v1/hubs/{hub}/orchestrations", START),
     ("GET", "/api/v1/hubs/{hub}/orchestrations/counts", READ),
     ("GET", "/api/v1/hubs/{hub}/orchestrations/{id}", READ),

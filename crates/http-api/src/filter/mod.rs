@@ -12,6 +12,7 @@ mod attention;
 mod combine;
 mod exclusions;
 mod literals;
+mod payloads;
 mod quotes;
 mod stored;
 mod terms;
@@ -25,6 +26,7 @@ use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Tex
 use longhaul_http_types::{Status, Term, Time};
 use longhaul_types::{HubId, InstanceId};
 
+use crate::cause_alias::CauseAliases;
 use crate::refusal::Refusal;
 use crate::render;
 pub(crate) use times::Clock;
@@ -50,6 +52,8 @@ pub(crate) struct Filter {
     /// The terms that have no field above.
     conditions: Vec<Condition>,
     attention: Selector,
+    /// Resolves the aliases of causes; `None` if the filter must not contain any.
+    aliases: Option<CauseAliases>,
 }
 
 /// A syntax error in a filter text.

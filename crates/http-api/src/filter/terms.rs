@@ -1,6 +1,7 @@
 //! Parses the value of each filter field.
 
 use longhaul_engine::attention::Reason;
+use longhaul_engine::cause::CauseId;
 use longhaul_engine::search::{Condition, Parent, Tag, Text};
 use longhaul_http_types::{Field, Status};
 use longhaul_types::{InstanceId, excerpt};
@@ -8,6 +9,7 @@ use longhaul_types::{InstanceId, excerpt};
 use super::times::{self, Clock};
 use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
+use crate::cause_alias::CauseAliases;
 
 const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, \
                       last-error, custom, input, root and parent; quote IDs that contain :=<>";
@@ -98,7 +100,7 @@ impl Filter {
                 let hint = "write input:acme or input:\"Main Street\"";
                 contains(word, Field::Input, "input", Condition::Input, hint)
             }
-            "cause" => cause(word),
+            "cause" => cause(word, self.aliases.as_ref()),
             "root" => root(word),
             "parent" => {
                 let test = Test::Other(Condition::Parent(Parent::Is(instance(word)?)));
@@ -214,14 +216,28 @@ fn last_error(word: &Word) -> Result<Parsed, BadFilter> {
     )
 }
 
-fn cause(word: &Word) -> Result<Parsed, BadFilter> {
+fn cause(word: &Word, aliases: Option<&CauseAliases>) -> Result<Parsed, BadFilter> {
     let hint = "copy the filter that `longhaul instance causes` prints, or write error:… to search for a text";
+    let id_of = |text: &str| match (CauseAliases::is_alias(text), aliases) {
+        (false, _) => {
+            let id = text.parse::<CauseId>();
+            id.map_err(|invalid| bad(word, &invalid.to_string(), hint))
+        }
+        (true, Some(aliases)) => {
+            let id = aliases.resolve(text);
+            id.ok_or_else(|| bad(word, "this cluster has no cause with this alias", hint))
+        }
+        (true, None) => Err(bad(
+            word,
+            "the alias of a cause works only for listing and counting",
+            "run `longhaul instance causes` with the \"read\" permission, and copy the filter that it prints",
+        )),
+    };
     let causes = word
         .value
         .split(',')
-        .map(|id| id.parse().map(Condition::Cause));
-    let causes: Result<Vec<Condition>, _> = causes.collect();
-    let causes = causes.map_err(|invalid| bad(word, &invalid.to_string(), hint))?;
+        .map(|it| id_of(it).map(Condition::Cause));
+    let causes = causes.collect::<Result<_, _>>()?;
     let test = Test::Failure(Condition::Any(causes));
     Ok(Parsed::new(
         Field::Cause,

@@ -14,6 +14,7 @@ use longhaul_types::{duration, excerpt};
 use super::terms::bad;
 use super::words::{self, Operator, Word};
 use super::{BadFilter, Clock, Filter, literals, quotes, times};
+use crate::cause_alias::CauseAliases;
 
 /// Maximum length of a filter, in bytes.
 const BYTES_MAX: usize = 64 << 10;
@@ -30,10 +31,23 @@ impl Filter {
     /// # Errors
     /// A [`BadFilter`] that names the invalid term, or the limit.
     pub(crate) fn parse(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
+        Self::parse_with(text, clock, None)
+    }
+
+    /// Parses the filter text of a request. With `aliases`, it may name causes by their aliases.
+    ///
+    /// # Errors
+    /// A [`BadFilter`] that names the invalid term, or the limit.
+    pub(crate) fn parse_with(
+        text: &str,
+        clock: &Clock,
+        aliases: Option<CauseAliases>,
+    ) -> Result<Self, BadFilter> {
         check_limit(text.len(), BYTES_MAX, "bytes")?;
         let words = quotes::split(text)?;
         check_limit(words.len(), TERMS_MAX, "terms")?;
         let (mut filter, mut before, mut rest) = (Self::default(), None, &words[..]);
+        filter.aliases = aliases;
         while let Some((typed, after)) = rest.split_first() {
             rest = after;
             if is_one_of(typed, &["and", "&&", "&"]) && before.is_some() && !rest.is_empty() {

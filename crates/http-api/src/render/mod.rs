@@ -13,7 +13,7 @@ use longhaul_types::Timestamp;
 
 pub(crate) use failure::{cause, decoded, failure, in_short};
 pub(crate) use payload::{Cut, is_external, payload, unquoted};
-pub(crate) use rows::row;
+pub(crate) use rows::{error_type, row};
 
 pub(crate) fn time(at: Timestamp) -> Time {
     Time::new(at.seconds, at.nanos)

@@ -13,6 +13,7 @@ const CUSTOM_STATUS_CHARS: usize = 200;
 pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
     let tags = view.tags.as_deref().filter(|tags| !tags.is_empty());
     let custom_status = view.custom_status.as_ref();
+    let cause = view.failure.as_deref().and_then(Cause::of);
     OrchestrationRow {
         instance_id: view.key.id.as_str().to_owned(),
         name: view.name.to_string(),
@@ -30,10 +31,12 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
         attention: None,
         last_error: None,
         failure: view.failure.as_ref().and_then(|failure| in_short(failure)),
-        cause: view
-            .failure
-            .as_ref()
-            .and_then(|failure| Cause::of(failure))
-            .map(|cause| cause.in_short()),
+        cause: cause.as_ref().map(Cause::in_short),
+        error_type: cause.as_ref().and_then(error_type),
     }
+}
+
+/// Returns the type of an error, if the SDK has passed it on.
+pub(crate) fn error_type(cause: &Cause) -> Option<String> {
+    (!cause.kind.is_empty()).then(|| excerpt::of(&cause.kind).into_owned())
 }

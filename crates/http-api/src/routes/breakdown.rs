@@ -3,7 +3,7 @@
 use axum::extract::{Path, RawQuery, State};
 use longhaul_auth::Right;
 use longhaul_engine::search::Order;
-use longhaul_http_types::{Breakdown, Field};
+use longhaul_http_types::Breakdown;
 use longhaul_types::HubId;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -11,6 +11,7 @@ use utoipa::IntoParams;
 use super::orchestrations::filter;
 use super::{Answer, answer};
 use crate::breakdown::{CauseCounts, add_other_failed_steps, add_steps};
+use crate::cause_alias::CauseAliases;
 use crate::filter::Filter;
 use crate::json::Query;
 use crate::permissions::Permitted;
@@ -45,35 +46,20 @@ pub(super) async fn breakdown(
     Query(parameters): Query<Parameters>,
 ) -> Answer<Breakdown> {
     let hub = dashboard.hub(&hub)?;
-    let zone = parameters.zone.as_deref();
-    let filter = filter(&dashboard, parameters.q.as_deref(), parameters.root, zone)?;
-    if filter.terms.iter().any(|it| searches_payloads(it.field)) {
-        let permitted = caller.need(Right::Read, &hub.name);
-        permitted.map_err(|it| it.hint("leave out the terms that search payloads or errors"))?;
-    }
+    let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
+    let filter = filter(&dashboard, (&caller, &hub.name), q, parameters.root, zone)?;
     let counted = count(&dashboard, hub.id, filter);
     let breakdown = dashboard
         .breakdowns()
         .get_for((hub.id, asked), parameters.age, counted);
-    answer(caller.shown(&hub.name, breakdown.await?))
-}
-
-/// Returns whether the number of matches would reveal something about payloads or error messages.
-fn searches_payloads(field: Field) -> bool {
-    match field {
-        Field::Error | Field::LastError | Field::Cause | Field::Custom | Field::Input => true,
-        Field::Id
-        | Field::Status
-        | Field::Name
-        | Field::Version
-        | Field::Tag
-        | Field::Created
-        | Field::Ended
-        | Field::Attention
-        | Field::Duration
-        | Field::Root
-        | Field::Parent => false,
+    let mut breakdown = breakdown.await?;
+    if !caller.in_hub(&hub.name).has(Right::Read) {
+        let aliases = CauseAliases::of_cluster(&dashboard);
+        for cause in &mut breakdown.causes {
+            aliases.redact(cause);
+        }
     }
+    answer(breakdown)
 }
 
 async fn count(dashboard: &Dashboard, hub: HubId, filter: Filter) -> Result<Breakdown, Refusal> {

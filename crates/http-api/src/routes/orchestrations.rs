@@ -19,6 +19,7 @@ use utoipa::IntoParams;
 use super::{Answer, answer, instance};
 use crate::attention;
 use crate::caller_trace::CallerTrace;
+use crate::cause_alias::CauseAliases;
 use crate::cursor;
 use crate::filter::{Clock, Filter};
 use crate::json::{Body, Query};
@@ -55,9 +56,13 @@ pub(super) struct Parameters {
     age: Option<u32>,
 }
 
-/// Parses the filter of a request.
+/// Parses the filter of a request that lists or counts instances.
+///
+/// # Errors
+/// `permission_denied`, if the matches would reveal data that the caller cannot read.
 pub(super) fn filter(
     dashboard: &Dashboard,
+    (caller, hub): (&Permitted, &str),
     text: Option<&str>,
     root: Option<bool>,
     zone_name: Option<&str>,
@@ -66,7 +71,12 @@ pub(super) fn filter(
         now: dashboard.now(),
         zone: zone(zone_name)?,
     };
-    let filter = Filter::parse(text.unwrap_or_default(), &clock)?;
+    let aliases = CauseAliases::of_cluster(dashboard);
+    let filter = Filter::parse_with(text.unwrap_or_default(), &clock, Some(aliases))?;
+    if filter.searches_payloads() {
+        let hint = "leave out the terms that search payloads or errors; `longhaul instance causes` prints filters that you can use";
+        caller.need(Right::Read, hub).map_err(|it| it.hint(hint))?;
+    }
     Ok(match root {
         Some(true) => filter.of_roots(),
         Some(false) | None => filter,
@@ -85,24 +95,28 @@ pub(super) fn zone(name: Option<&str>) -> Result<Zone, Refusal> {
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Orchestrations)))]
 pub(super) async fn list(
     State(dashboard): State<Dashboard>,
+    caller: Permitted,
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Orchestrations> {
     let hub = dashboard.hub(&hub)?;
     let age = parameters.age.filter(|_| parameters.cursor.is_none());
-    let found = find(&dashboard, hub.id, parameters);
+    let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
+    let filter = filter(&dashboard, (&caller, &hub.name), q, parameters.root, zone)?;
+    let found = find(&dashboard, hub.id, filter, parameters);
     let lists = dashboard.lists();
-    answer(lists.get_for((hub.id, asked), age, found).await?)
+    let mut page = lists.get_for((hub.id, asked), age, found).await?;
+    page.items = caller.shown(&hub.name, page.items);
+    answer(page)
 }
 
 async fn find(
     dashboard: &Dashboard,
     hub: HubId,
+    filter: Filter,
     parameters: Parameters,
 ) -> Result<Orchestrations, Refusal> {
-    let zone = parameters.zone.as_deref();
-    let filter = filter(dashboard, parameters.q.as_deref(), parameters.root, zone)?;
     let (filter, direction) = sorted(filter, parameters.sort.as_deref())?;
     let sort = Some(sort_name(filter.order(), direction).to_owned());
     let limit = parameters

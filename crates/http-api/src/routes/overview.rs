@@ -18,6 +18,7 @@ use utoipa::IntoParams;
 
 use super::{Answer, answer};
 use crate::attention;
+use crate::cause_alias::CauseAliases;
 use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::recent_failures;
@@ -77,7 +78,7 @@ pub(super) async fn overview(
             shared.await?
         }
     };
-    caller.hide_payloads(&mut overview);
+    caller.hide_payloads(&mut overview, &CauseAliases::of_cluster(&dashboard));
     answer(overview)
 }
 

@@ -33,8 +33,7 @@ pub(super) async fn causes(
         // The filter of the server finds a cause only among the instances of this request.
         let of_roots = !args.children && !found.terms.iter().any(overrides_root);
         let root = if of_roots { " root:true" } else { "" };
-        // Callers who cannot read errors get no filter.
-        for cause in found.causes.iter_mut().filter(|it| !it.q.is_empty()) {
+        for cause in &mut found.causes {
             cause.q = format!("{}{root} {}", query.trim(), cause.q);
         }
         let mut table = groups(&found, api.hub(), &clock);
@@ -78,8 +77,7 @@ fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
         "STEP",
         "CAUSE",
     ];
-    let filters = found.causes.iter().filter(|it| !it.q.is_empty());
-    let commands = filters.map(|cause| list_command(&cause.q, hub));
+    let commands = found.causes.iter().map(|cause| list_command(&cause.q, hub));
     let mut document = Document::table_with_notes(
         &heading,
         rows.collect(),

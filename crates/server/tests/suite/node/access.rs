@@ -6,6 +6,7 @@ mod credentials;
 mod isolation;
 mod issuer;
 mod lifetimes;
+mod on_call;
 mod scaling;
 mod sign_in;
 mod streams;
