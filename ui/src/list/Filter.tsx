@@ -7,6 +7,7 @@ import { includesChildren, term, withTerms } from "../logic/filter";
 import { type PeriodField, periodOf, PERIODS, withPeriod } from "../logic/periods";
 import { PeriodChoice } from "../parts/PeriodChoice";
 import { useNarrow } from "../parts/useNarrow";
+import { useRight } from "../parts/useObstacle";
 import { FilterHelp } from "./FilterHelp";
 import { RangeDialog } from "./RangeDialog";
 import { Views } from "./Views";
@@ -26,7 +27,8 @@ export function Filter({ hub, search, show }: { hub: string; search: ListSearch;
   const isNarrow = useNarrow();
   const [isUnfolded, setUnfolded] = useState(false);
   const field = useRef<HTMLInputElement>(null);
-  const known = useQuery(names(hub)).data?.orchestrations ?? [];
+  const mayRead = useRight({ right: "read", hub });
+  const known = useQuery({ ...names(hub), enabled: mayRead }).data?.orchestrations ?? [];
   const submit = (event: FormEvent) => {
     event.preventDefault();
     show({ q: text.trim() });

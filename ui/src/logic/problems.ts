@@ -37,7 +37,7 @@ export function wholeCauses(all: Cause[], more: Cause[], now: string): Cause[] {
   const isNew = (one: Cause) => !all.some((it) => causeTerm(it) === causeTerm(one) || it.instanceId === one.instanceId);
   const isOld = (cause: Cause) => Number(!isWithin(24 * 60, cause, now));
   return [...all, ...more.filter(isNew)]
-    .map((cause) => ({ ...cause, q: cause.q && `${causeTerm(cause)} root:true` }))
+    .map((cause) => ({ ...cause, q: `${causeTerm(cause)} root:true` }))
     .sort((a, b) => isOld(a) - isOld(b) || b.count - a.count);
 }
 
@@ -79,10 +79,7 @@ export function problemsOf({ asOf, causes, attention, failing, health }: Evidenc
   };
   const errorOf = ({ reason, name }: AttentionGroup) =>
     reason === "retrying" ? failing.find((it) => it.name === name)?.lastMessage : undefined;
-  // Operators get no filters.
-  const failures = causes.map(
-    (cause) => ({ kind: "failed", key: causeTerm(cause) || cause.instanceId, cause }) as const,
-  );
+  const failures = causes.map((cause) => ({ kind: "failed", key: causeTerm(cause), cause }) as const);
   return [
     ...failures.slice(0, CAUSES_FIRST),
     ...entities.map((it) => ({ kind: "entity", key: `entity ${it.name}`, failing: it }) as const),

@@ -8,6 +8,7 @@ import type { Entity } from "../api/types";
 import { Fact } from "../instance/InstanceFacts";
 import { DeleteDialog } from "../entities/DeleteDialog";
 import { InstanceLink } from "../parts/Links";
+import { Diagnosis, useOnlyDiagnoses } from "../verdict/Diagnosis";
 import { Waiting } from "../verdict/Waiting";
 import { command, inputOptions } from "../logic/cli";
 import { count } from "../logic/numbers";
@@ -28,6 +29,10 @@ const route = getRouteApi("/hubs/$hub/entities/$id");
 
 export function EntityPage() {
   const { hub, id } = route.useParams();
+  return useOnlyDiagnoses(hub) ? <Diagnosis hub={hub} kind="entities" id={id} /> : <WholePage hub={hub} id={id} />;
+}
+
+function WholePage({ hub, id }: { hub: string; id: string }) {
   const query = useQuery(entity(hub, id));
   const explained = useQuery({ ...why(hub, "entities", id), enabled: query.data !== undefined }).data;
   const [signaling, setSignaling] = useState(false);

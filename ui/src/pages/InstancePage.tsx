@@ -24,6 +24,7 @@ import { useRevision } from "../run/useRevision";
 import { type Run, useRun } from "../run/useRun";
 import { Timeline } from "../timeline/Timeline";
 import { useView, type View, ViewControls } from "../timeline/view";
+import { Diagnosis, useOnlyDiagnoses } from "../verdict/Diagnosis";
 import { Failed } from "../verdict/Failed";
 import { Waiting } from "../verdict/Waiting";
 
@@ -39,6 +40,14 @@ const TITLES: Record<Tab, [string, LucideIcon]> = {
 
 export function InstancePage() {
   const { hub, id } = route.useParams();
+  return useOnlyDiagnoses(hub) ? (
+    <Diagnosis hub={hub} kind="orchestrations" id={id} />
+  ) : (
+    <WholePage hub={hub} id={id} />
+  );
+}
+
+function WholePage({ hub, id }: { hub: string; id: string }) {
   const query = useQuery(orchestration(hub, id));
   // The orchestration was purged while the page was open. Do not keep showing the old data.
   if (query.error instanceof ApiError && query.error.status === 404)

@@ -25,6 +25,7 @@ import { ChangeButton, Hint } from "../parts/Button";
 import { DataTable } from "../parts/DataTable";
 import { Loaded, trouble } from "../parts/ErrorNote";
 import { useZone } from "../parts/useZone";
+import { useOnlyDiagnoses } from "../verdict/Diagnosis";
 
 const route = getRouteApi("/hubs/$hub/orchestrations");
 
@@ -37,12 +38,13 @@ export function ListPage() {
   const isAttention = hasAttention(q);
   const root = !children && !includesChildren(q);
   const isLive = usePreference("live") && cursor === undefined;
+  const polls = useOnlyDiagnoses(hub);
   const stuck = useQuery(attention(hub)).data;
   const query = useQuery({
     ...orchestrations(hub, { q, root, zone, sort, ...(cursor && { cursor }) }),
     enabled: group === undefined,
     // An instance begins to need attention without a live event.
-    refetchInterval: isLive && every(isAttention ? SOON : LATER),
+    refetchInterval: isLive && every(isAttention || polls ? SOON : LATER),
   });
   const numbers = useQuery(breakdown(hub, { q: withField(q, "status"), root, zone }));
   // If the instances of all statuses are too many to count, the failed ones are counted alone.
@@ -219,7 +221,11 @@ function useFollowing(hub: string, firstPage: boolean) {
     () => void client.invalidateQueries({ queryKey: [hub, "orchestrations"] }),
     [client, hub],
   );
-  const heard = useLive({ hub, enabled: live && firstPage }, () => window.setTimeout(refresh, LIST_AGE * 1_050));
+  // Callers who cannot subscribe to live events rely on polling.
+  const polls = useOnlyDiagnoses(hub);
+  const heard = useLive({ hub, enabled: live && firstPage && !polls }, () =>
+    window.setTimeout(refresh, LIST_AGE * 1_050),
+  );
   useEffect(() => {
     if (live) refresh();
   }, [live, refresh]);

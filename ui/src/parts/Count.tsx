@@ -14,9 +14,9 @@ interface Props {
   children: ReactNode;
 }
 
-/** A link to a list of orchestrations, or only its text if the caller may not read them. */
+/** A link to a list of orchestrations, or only its text if the caller may not list them. */
 export function ListLink({ hub, search, className, isRow, children }: Props) {
-  if (!useRight({ right: "read", hub })) return <span className={className}>{children}</span>;
+  if (!useRight({ right: "read", hub, or: "observe" })) return <span className={className}>{children}</span>;
   return (
     <Link
       to="/hubs/$hub/orchestrations"

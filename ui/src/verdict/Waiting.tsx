@@ -78,7 +78,7 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
 }
 
 /** Whether a reason says no more than the status does. The reason of a termination is quoted. */
-function isUneventful({ kind, severity, advice, error, textParts = [] }: Reason): boolean {
+export function isUneventful({ kind, severity, advice, error, textParts = [] }: Reason): boolean {
   const isPlain = !advice && !error && textParts.every((part) => part.kind !== "quote");
   return (kind === "ended" || kind === "nothing-pending") && severity === "ok" && isPlain;
 }

@@ -487,6 +487,19 @@ test("lock-outs are listed, added and ended", async () => {
   await close();
 });
 
+test("an operator lists orchestrations, and gets the diagnosis of one", async () => {
+  const { page, complaints, close } = await openAs("operator", "/hubs/orders/orchestrations");
+  await page
+    .getByRole("row", { name: /OrderFlow/ })
+    .getByRole("link")
+    .first()
+    .click();
+  await page.getByText("Viewing payloads, error messages and the history requires").waitFor();
+  await page.getByRole("region", { name: "Why it is waiting" }).waitFor();
+  expect(complaints).toEqual([]);
+  await close();
+});
+
 test.each([
   ["reader", { Pause: false, Edit: false, Delete: false }, "acme"],
   ["contributor", { Pause: true, Edit: false, Delete: false }, "acme"],
