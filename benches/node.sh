@@ -3,24 +3,27 @@
 #
 #   benches/node.sh DIR [SECONDS]
 #
-# SECONDS is how long each load is measured, 30 by default. LONGHAUL is the path of the binary. SCRATCH is a directory
+# SECONDS is how long each load is measured, 30 by default. LONGHAUL_BIN is the path of the binary. SCRATCH is a directory
 # for the servers' data, on the disk to be measured. Nothing else should run on the machine. The script continues after
 # a failure, and lists the failures at its end.
 set -uo pipefail
 
 out=${1:?usage: benches/node.sh DIR [SECONDS]}
 seconds=${2:-30}
-longhaul=${LONGHAUL:-longhaul}
+export LONGHAUL_BIN=${LONGHAUL_BIN:-longhaul}
 scratch=(${SCRATCH:+--scratch-dir "$SCRATCH"})
 mkdir -p "$out"
 failed=()
+package=(--locked --release --manifest-path "$(dirname "${BASH_SOURCE[0]}")/measure/Cargo.toml")
+cargo build "${package[@]}" || exit
 
 # measure NAME ARGUMENT...
 measure() {
-    local name=$1
+    local name=$1 program=(cargo run --quiet "${package[@]}" --)
     shift
-    echo "== $name: longhaul bench $*" >&2
-    if ! "$longhaul" bench "$@" "${scratch[@]}" --output json >"$out/$name.json"; then
+    [ "$1" != run ] || program=("$LONGHAUL_BIN" bench)
+    echo "== $name: $*" >&2
+    if ! "${program[@]}" "$@" "${scratch[@]}" --output json >"$out/$name.json"; then
         failed+=("$name")
     fi
 }

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, ensure};
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha256};
 
-use crate::{cache, elf::Arch, setup, toolchain};
+use crate::{build_env::BuildEnv, cache, elf::Arch, setup, toolchain};
 
 /// The option of rustc for the binary that counts.
 pub(crate) const INSTRUMENT: &str = "-Cprofile-generate";
@@ -36,7 +36,7 @@ const LOADS: [&str; 14] = [
     "entity-signals --orchestrations 10000",
 ];
 
-/// Further arguments of `longhaul bench`. The compiler makes code that never runs small instead of fast. A killed server
+/// The arguments of `longhaul-measure`. The compiler makes code that never runs small instead of fast. A killed server
 /// counts nothing, so `waiting` drains more than half, after which it does not kill its server again.
 const BENCHMARKS: [&str; 4] = [
     "scale 3 --orchestrations 3000",
@@ -72,8 +72,8 @@ impl Profiler {
     }
 
     /// Records the profile of an [instrumented](INSTRUMENT) binary in `dir`, and returns the option of rustc that uses it. The same
-    /// binary keeps its profile, so that the packages and the image share one build.
-    pub(crate) fn record(&self, binary: &Path, dir: &Path) -> Result<String> {
+    /// binary keeps its profile, so that the packages and the image share one build. `measure` is from [`build_measure`].
+    pub(crate) fn record(&self, binary: &Path, measure: &Path, dir: &Path) -> Result<String> {
         let content = fs::read(binary).with_context(|| binary.display().to_string())?;
         let profile = dir.join(format!(
             "{}.profdata",
@@ -85,7 +85,7 @@ impl Profiler {
             }
             let (counts, merged) = (dir.join("counts"), dir.join("merged"));
             fs::create_dir_all(&counts)?;
-            run_benchmarks(binary, &counts)?;
+            run_benchmarks(binary, measure, &counts)?;
             let mut merge = Command::new(&self.0);
             toolchain::run(merge.arg("merge").arg(&counts).arg("--output").arg(&merged))?;
             fs::rename(merged, &profile)?;
@@ -94,21 +94,35 @@ impl Profiler {
     }
 }
 
+/// Compiles `longhaul-measure` for this machine, and returns its path.
+pub(crate) fn build_measure(build: &BuildEnv) -> Result<PathBuf> {
+    const NAME: &str = "longhaul-measure";
+    toolchain::run(&mut build.cargo(&["build", "--locked", "--release", "--package", NAME]))?;
+    Ok(build.target().join("release").join(NAME))
+}
+
 /// Runs the benchmarks, which start servers of their own. Each process adds its counts to a file in `counts` when it ends.
-fn run_benchmarks(binary: &Path, counts: &Path) -> Result<()> {
-    let loads = LOADS.map(|load| format!("run {load} --spawn --unit-duration 0s"));
-    for args in loads.iter().map(String::as_str).chain(BENCHMARKS) {
-        eprintln!("recording the profile: longhaul bench {args}");
-        let mut bench = Command::new(binary);
-        bench.arg("bench").args(args.split(' '));
+fn run_benchmarks(binary: &Path, measure: &Path, counts: &Path) -> Result<()> {
+    let loads = LOADS.map(|load| {
+        (
+            binary,
+            format!("bench run {load} --spawn --unit-duration 0s"),
+        )
+    });
+    let others = BENCHMARKS.map(|args| (measure, args.to_owned()));
+    for (program, args) in loads.into_iter().chain(others) {
+        eprintln!("recording the profile: {args}");
+        let mut bench = Command::new(program);
+        bench.args(args.split(' '));
         // Settings of the caller would change the profile.
         bench.env_clear().envs(
             std::env::vars_os()
                 .filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"LONGHAUL_")),
         );
+        bench.env("LONGHAUL_BIN", binary);
         bench.env("LLVM_PROFILE_FILE", counts.join("%m.profraw"));
         let output = bench.stderr(Stdio::inherit()).output();
-        let output = output.with_context(|| format!("cannot run {}", binary.display()))?;
+        let output = output.with_context(|| format!("cannot run {}", program.display()))?;
         ensure!(
             output.status.success(),
             "the benchmark failed; try again on an idle machine, or add --fast\n{}",
@@ -148,10 +162,10 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         let path = |name| temporary.path().join(name);
         let profiler = Profiler(script(path("merge"), r#"cat "$2"/* > "$4""#));
+        let measure = script(path("measure"), r#"exec "$LONGHAUL_BIN" for "$@""#);
         let record = |text: &str| {
-            let option = profiler
-                .record(&script(path("server"), text), &path("profile"))
-                .ok()?;
+            let server = script(path("server"), text);
+            let option = profiler.record(&server, &measure, &path("profile")).ok()?;
             fs::read_to_string(option.strip_prefix("-Cprofile-use=")?).ok()
         };
         let counting = r#"echo $$ >> "$LLVM_PROFILE_FILE""#;

@@ -12,7 +12,7 @@ use crate::{
     build_env::{BuildEnv, SERVER_PACKAGE},
     dashboard,
     elf::{self, Arch},
-    optimisation_profile::{INSTRUMENT, Profiler},
+    optimisation_profile::{INSTRUMENT, Profiler, build_measure},
     setup,
     toolchain::{self, Toolchain},
 };
@@ -106,9 +106,9 @@ impl Build {
             Self::WithProfile => {
                 let profiler = Profiler::install()?;
                 let instrumented = compile(Some(INSTRUMENT))?;
-                let option =
-                    profiler.record(&instrumented, &build.target().join("optimisation-profile"))?;
-                compile(Some(&option))
+                let measure = build_measure(&BuildEnv::of_checkout(root))?;
+                let dir = build.target().join("optimisation-profile");
+                compile(Some(&profiler.record(&instrumented, &measure, &dir)?))
             }
         }
     }

@@ -13,7 +13,8 @@ use clap::Args;
 use tokio::net::TcpListener;
 
 pub(super) use child::EmptyServer;
-pub(super) use unit::{Report, Unit, measure};
+pub(super) use unit::measure;
+pub use unit::{Report, Unit};
 
 /// Arguments of `longhaul bench empty-server`.
 #[derive(Debug, Args)]

@@ -1,20 +1,10 @@
 //! `longhaul bench`: measures throughput, latency and resource usage of a server.
 //!
-//! ```text
-//! run SCENARIO   load from a native client and worker: throughput, latency, errors, server CPU per orchestration
-//! idle           an idle server: CPU, memory, time until ready
-//! restart        many waiting instances: memory per instance, time until ready after a kill
-//! waiting        many waiting items and timers: memory, time until work goes on after a kill
-//! stored         many stored instances: throughput and cost compared with an empty node, with and without queries
-//! sequence       a long orchestration: cost of an activity compared with one in a short orchestration
-//! cluster        three nodes compared with one: throughput, cost, latency while leaders move or a node is down
-//! counts         what hello5 waits for and how work is shared: syncs, round trips, workers, fairness, backlog
-//! scale          what hello5 costs in clusters of several sizes: frames, entries, syncs, wake-ups, CPU
-//! ```
+//! `bench run` puts load on a server from a native client and worker. It uses the public protocol over real sockets, so
+//! it can measure any server that implements it. If there is no `--endpoint` and no server at the default address, it
+//! starts `longhaul dev` on a temporary directory, and stops it at the end.
 //!
-//! All of them use the public protocol over real sockets, so `run` can measure any server that implements it. If there
-//! is no `--endpoint` and no server at the default address, `run` starts `longhaul dev` on a temporary directory, and
-//! stops it at the end. The other benchmarks always do that.
+//! The modules are public for `benches/measure`, which builds the developers' benchmarks from them.
 //!
 //! # The unit
 //! CPU time is also reported in *units*: one unit is the server CPU time of one empty unary gRPC call, measured in the
@@ -46,24 +36,12 @@
 //! | `nodes` | for each measured process: `pid cpu_us_per_orchestration written_bytes_per_orchestration disk_bytes_per_orchestration threads` |
 //! | `nodes[].threads` | by kind (`runtime wal flush compaction other`): `count cpu_us_per_orchestration written_bytes_per_orchestration` |
 //! | `timeline` | intervals from the start of the warm-up, summed over `nodes`: `start_s end_s orchestrations orchestrations_per_s cpu_us_per_orchestration disk_bytes_per_orchestration rss_bytes` |
-//!
-//! The JSON of the other benchmarks is that of [`idle::Report`], [`restart::Report`], [`stored::Report`],
-//! [`sequence::Report`], [`cluster::Report`], [`counts::Report`], [`scale::Report`] and [`waiting::Report`].
 
-pub mod cluster;
-pub mod counts;
 pub mod empty_call;
-pub mod idle;
 pub mod load;
-mod orchestrators;
-mod output;
-pub mod restart;
-mod rounds;
-pub mod scale;
-pub mod sequence;
-mod servers;
-pub mod stored;
-pub mod waiting;
+pub mod orchestrators;
+pub mod output;
+pub mod servers;
 
 use std::{future::Future, process::ExitCode};
 
@@ -83,30 +61,6 @@ pub struct BenchArgs {
 enum Command {
     /// Run a load test and report throughput, latency and CPU time
     Run(Box<load::RunArgs>),
-    /// Measure CPU and memory of an idle server
-    #[command(hide = true)]
-    Idle(idle::IdleArgs),
-    /// Measure the memory of many waiting instances, and how long a restart takes with them
-    #[command(hide = true)]
-    Restart(restart::RestartArgs),
-    /// Measure memory and the time to resume after a kill, while millions of work items or timers wait
-    #[command(hide = true)]
-    Waiting(waiting::WaitingArgs),
-    /// Measure whether many stored instances slow down orchestrations and queries
-    #[command(hide = true)]
-    Stored(stored::StoredArgs),
-    /// Measure whether an activity costs more when the history is long
-    #[command(hide = true)]
-    Sequence(sequence::SequenceArgs),
-    /// Compare a cluster of three nodes with a single node
-    #[command(hide = true)]
-    Cluster(cluster::ClusterArgs),
-    /// Count the syncs and round trips of an orchestration, and how fairly work is shared
-    #[command(hide = true)]
-    Counts(counts::CountsArgs),
-    /// Count what an orchestration costs in clusters of several sizes on this machine
-    #[command(hide = true)]
-    Scale(scale::ScaleArgs),
     /// Serve an empty gRPC call, the unit of cost, until standard input is closed
     #[command(hide = true)]
     EmptyServer(empty_call::ServerArgs),
@@ -128,14 +82,6 @@ pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
     let outcome = runtime.block_on(async {
         match args.command {
             Command::Run(args) => load::run(*args).await,
-            Command::Idle(args) => unless_interrupted(idle::run(args)).await,
-            Command::Restart(args) => unless_interrupted(restart::run(args)).await,
-            Command::Waiting(args) => unless_interrupted(waiting::run(args)).await,
-            Command::Stored(args) => unless_interrupted(stored::run(args)).await,
-            Command::Sequence(args) => unless_interrupted(sequence::run(args)).await,
-            Command::Cluster(args) => unless_interrupted(cluster::run(args)).await,
-            Command::Counts(args) => unless_interrupted(counts::run(args)).await,
-            Command::Scale(args) => unless_interrupted(scale::run(args)).await,
             Command::EmptyServer(args) => empty_call::serve(args).await,
         }
     });
@@ -147,31 +93,17 @@ pub fn run(args: BenchArgs) -> anyhow::Result<ExitCode> {
 impl Command {
     fn runtime(&self) -> std::io::Result<Runtime> {
         let mut builder = runtime::Builder::new_multi_thread();
-        match self {
-            Self::Run(args) => {
-                builder.worker_threads(args.threads().get());
-            }
-            Self::Stored(args) => {
-                builder.worker_threads(args.threads().get());
-            }
-            Self::Cluster(args) => {
-                builder.worker_threads(args.threads().get());
-            }
-            Self::Counts(_) | Self::Scale(_) => {
-                builder.worker_threads(load::threads_default().get());
-            }
-            Self::Idle(_)
-            | Self::Restart(_)
-            | Self::Waiting(_)
-            | Self::Sequence(_)
-            | Self::EmptyServer(_) => {}
+        if let Self::Run(args) = self {
+            builder.worker_threads(args.threads().get());
         }
         builder.enable_all().build()
     }
 }
 
 /// Stops `work` on Ctrl-C or SIGTERM. Dropping it kills the child processes that it has started.
-async fn unless_interrupted<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+pub async fn unless_interrupted<T>(
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
     tokio::select! {
         outcome = work => outcome,
         interrupt = interrupted() => {

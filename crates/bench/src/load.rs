@@ -10,7 +10,6 @@
 //! operation is still queued.
 
 mod args;
-mod background_load;
 mod combinations;
 mod counts;
 mod entities;
@@ -36,22 +35,22 @@ use longhaul_client::{
 use longhaul_process::Process;
 
 pub use args::RunArgs;
-pub(super) use args::{connections_for, positive_rate, threads_default, worker_slots_for};
-pub(super) use background_load::background_load;
-pub(super) use counts::{Counts, Failure};
-pub(super) use figures::{Errors, Figures, Latency, Usage};
-pub(super) use pace::Pace;
-pub(super) use runners::{Load, drive};
-pub(super) use scenario::{Run, Scenario, called, run_prefix};
-pub(super) use units::Units;
-pub(super) use window::Window;
+pub use args::{connections_for, positive_rate, threads_default, worker_slots_for};
+pub use counts::{Counts, Failure, Recorder};
+pub use figures::{Done, Errors, Figures, Latency, Usage};
+pub use pace::Pace;
+pub use runners::{Load, Readings, drive};
+pub use scenario::{Run, Scenario, called, run_prefix};
+pub use service::Caller;
+pub use units::Units;
+pub use window::Window;
 
 use super::{interrupted, orchestrators, servers::Target, unless_interrupted};
 use node_cost::NodeCost;
 use process_reading::ProcessReading;
 use report::{Details, Report};
 use scenario::Realism;
-use service::{Caller, Host, Hosts};
+use service::{Host, Hosts};
 
 /// Runs the scenario against the selected server, or against a scratch server.
 pub(super) async fn run(args: RunArgs) -> anyhow::Result<ExitCode> {
@@ -106,7 +105,13 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
     };
     let in_flight = args.calls_in_flight();
     let connections = args.connections_for(in_flight);
-    let unit = Units::start(unit_duration, in_flight, connections).await?;
+    let unit = Units::start(
+        &std::env::current_exe()?,
+        unit_duration,
+        in_flight,
+        connections,
+    )
+    .await?;
     let first = unit.measure().await?;
 
     let worker = match args.no_worker || !args.scenario.needs_worker() {

@@ -21,11 +21,11 @@ use longhaul_client::{
     worker::{ActivityCall, Progress, Registry, Turn, actions},
 };
 use longhaul_proto::sidecar::{OrchestratorAction, TaskFailureDetails};
-pub(super) use plan::Plan;
+pub use plan::Plan;
 use prost_types::Timestamp;
 
 /// `count` activities, one after the other.
-pub(super) const SEQUENCE: &str = "bench-sequence";
+pub const SEQUENCE: &str = "bench-sequence";
 /// `count` activities at once.
 pub(super) const FANOUT: &str = "bench-fanout";
 /// `count` sub-orchestrations at once, each with one activity.
@@ -33,11 +33,11 @@ pub(super) const CHILDREN: &str = "bench-children";
 /// `count` timers, one after the other.
 pub(super) const TIMERS: &str = "bench-timers";
 /// Waits for `count` external events.
-pub(super) const EVENTS: &str = "bench-events";
+pub const EVENTS: &str = "bench-events";
 /// `count` calls of one entity, one after the other.
 pub(super) const ENTITY_CALLS: &str = "bench-entity-calls";
 /// `count` activities, one after the other, by an orchestrator that does not need the history.
-pub(super) const RELAY: &str = "bench-relay";
+pub const RELAY: &str = "bench-relay";
 /// Activities in sequence, each of which receives the previous result.
 pub(super) const CHAIN: &str = "bench-chain";
 /// The activity of [`CHAIN`], which verifies a document and returns the next one.
@@ -45,10 +45,10 @@ const TRANSFORM: &str = "bench-transform";
 /// The name of the entity.
 const COUNTER: &str = "bench-counter";
 /// The name of the activity, which returns its input.
-pub(super) const ECHO: &str = "bench-echo";
+pub const ECHO: &str = "bench-echo";
 
 /// Returns the orchestrators, the activity and the entity of all scenarios.
-pub(super) fn registry() -> Registry {
+pub fn registry() -> Registry {
     Registry::default()
         .orchestrator(SEQUENCE, |turn: &Turn<'_>| {
             following(turn, |plan, progress| {
@@ -143,7 +143,7 @@ pub(super) fn with_chain(registry: Registry, delay: Duration) -> Registry {
 }
 
 /// Returns the registry for [`RELAY`], which also runs work items that have no history.
-pub(super) fn relay_registry() -> Registry {
+pub fn relay_registry() -> Registry {
     Registry::default()
         .orchestrator(RELAY, relay::decide)
         .activity(ECHO, echo)

@@ -1,11 +1,7 @@
 //! The server to measure: one that is already running, or scratch servers that the benchmark starts.
 
-pub(crate) mod leaders;
-pub(crate) mod nodes;
 mod own_hub;
-pub(crate) mod progress;
 mod scratch;
-mod slow_link;
 
 use std::{net::TcpStream, time::Duration};
 
@@ -19,7 +15,7 @@ use tokio::time::timeout;
 
 use own_hub::OwnHub;
 pub(super) use own_hub::Retained;
-pub(super) use scratch::{ScratchArgs, ScratchServer, Stop, free_port};
+pub use scratch::{Ready, ScratchArgs, ScratchServer, Stop, free_port};
 
 use longhaul_cli::{SignInArgs, manage::Api};
 

@@ -88,7 +88,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("alerts", Waits, "the alert rules", &["deploy/monitoring/test.sh"]).after(&[]).checks(89).inputs(&["deploy/chart/monitoring/"]),
     suite("linters", Waits, "linters of Python, shell, TypeScript, JavaScript, Go and workflows; cargo deny", &["tests/lint/run.sh"]).after(&[]).needs(PYTHON).checks(11),
     Phase::new(Always, "allocator", Waits, "the server uses jemalloc with its settings", Call(work::allocator)).after(&[SERVER]),
-    Phase::new(Always, "features", Waits, "all test builds share their compiled crates", Call(features::check)).checks(42),
+    Phase::new(Always, "features", Waits, "all test builds share their compiled crates", Call(features::check)).checks(43),
     Phase::new(Always, "clippy", Compiles, "lints of Rust", Cargo(&["clippy", "--workspace", "--no-default-features", "--all-targets", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "server-alone", Compiles, "lints the server as users build it, without the features for tests", Cargo(&["clippy", "--package=longhaul-server", "--", "--deny", "warnings"])).after(&["sources"]),
     Phase::new(Always, "published-docs", Compiles, "the documentation of the published crates, and its examples", Call(work::published_docs)).after(&["build"]).checks(12),

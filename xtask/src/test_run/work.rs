@@ -286,8 +286,6 @@ pub(super) fn soak_instructions(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn soak_benchmarks(run: &Run, log: &mut Log) -> Result<Counts> {
     let mut benchmarks = run.script(&["benches/node.sh"])?;
-    benchmarks
-        .arg(run.logs().join("benchmarks"))
-        .env("LONGHAUL", &run.server);
+    benchmarks.arg(run.logs().join("benchmarks"));
     log.check(benchmarks)
 }

@@ -26,7 +26,7 @@ const RESTRICTED: [(&str, &[&str]); 3] = [
 ];
 
 /// The crates that may erase their error types, because their errors are only displayed.
-const ANYHOW: [&str; 10] = [
+const ANYHOW: [&str; 11] = [
     "longhaul-server",
     "longhaul-config",
     "longhaul-telemetry",
@@ -34,6 +34,7 @@ const ANYHOW: [&str; 10] = [
     "longhaul-gateway",
     "longhaul-cli",
     "longhaul-bench",
+    "longhaul-measure",
     "xtask",
     "longhaul-chaos",
     "longhaul-sim",

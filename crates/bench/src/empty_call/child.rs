@@ -1,6 +1,6 @@
 //! The server of the empty call as a child process.
 
-use std::process::Stdio;
+use std::{path::Path, process::Stdio};
 
 use anyhow::Context;
 use longhaul_process::Process;
@@ -18,8 +18,8 @@ pub(crate) struct EmptyServer {
 }
 
 impl EmptyServer {
-    pub(crate) async fn start() -> anyhow::Result<Self> {
-        let mut child = Command::new(std::env::current_exe()?)
+    pub(crate) async fn start(program: &Path) -> anyhow::Result<Self> {
+        let mut child = Command::new(program)
             .args(["bench", "empty-server"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

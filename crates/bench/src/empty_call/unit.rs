@@ -21,7 +21,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of calls and the CPU time of their server. Readings of the same run can be added.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub(crate) struct Unit {
+pub struct Unit {
     calls: u64,
     cpu: Duration,
     elapsed: Duration,
@@ -30,18 +30,18 @@ pub(crate) struct Unit {
 
 /// The reported cost of an empty call.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(crate) struct Report {
+pub struct Report {
     /// Server CPU time per call, µs.
-    pub(crate) cpu_us: f64,
+    pub cpu_us: f64,
     /// Calls per second.
-    pub(crate) calls_per_s: f64,
+    pub calls_per_s: f64,
     /// Calls in flight.
-    pub(crate) in_flight: usize,
+    pub in_flight: usize,
 }
 
 impl Unit {
     /// Returns the sum of both readings.
-    pub(crate) fn plus(self, other: Self) -> Self {
+    pub fn plus(self, other: Self) -> Self {
         Self {
             calls: self.calls + other.calls,
             cpu: self.cpu + other.cpu,
@@ -51,7 +51,7 @@ impl Unit {
     }
 
     /// Returns the averages, or `None` if nothing was measured.
-    pub(crate) fn report(self) -> Option<Report> {
+    pub fn report(self) -> Option<Report> {
         Some(Report {
             cpu_us: ratio(self.cpu.as_secs_f64() * 1e6, self.calls as f64)
                 .filter(|cpu_us| *cpu_us > 0.0)?,

@@ -205,24 +205,25 @@ impl RunArgs {
 }
 
 /// Returns enough connections for `in_flight` concurrent calls.
-pub(crate) fn connections_for(in_flight: NonZeroUsize) -> NonZeroUsize {
+pub fn connections_for(in_flight: NonZeroUsize) -> NonZeroUsize {
     let enough = in_flight.get().div_ceil(CALLS_PER_CONNECTION);
     NonZeroUsize::new(enough).unwrap_or(NonZeroUsize::MIN)
 }
 
 /// Returns enough worker slots of each kind for `concurrency` orchestrations in flight.
-pub(crate) fn worker_slots_for(concurrency: NonZeroUsize) -> NonZeroU32 {
+pub fn worker_slots_for(concurrency: NonZeroUsize) -> NonZeroU32 {
     let concurrency = u32::try_from(concurrency.get()).unwrap_or(u32::MAX);
     NonZeroU32::new(concurrency.max(WORKER_SLOTS_MIN)).unwrap_or(NonZeroU32::MIN)
 }
 
 /// Returns one thread per two cores, because the server needs the others.
-pub(crate) fn threads_default() -> NonZeroUsize {
+pub fn threads_default() -> NonZeroUsize {
     let cores = available_parallelism().map_or(1, NonZeroUsize::get);
     NonZeroUsize::new(cores / 2).unwrap_or(NonZeroUsize::MIN)
 }
 
-pub(crate) fn positive_rate(text: &str) -> Result<f64, String> {
+/// Parses a rate per second.
+pub fn positive_rate(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(rate) if rate.is_finite() && rate > 0.0 => Ok(rate),
         _ => Err("the rate must be a number greater than 0".to_owned()),

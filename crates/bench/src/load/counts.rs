@@ -16,16 +16,16 @@ const OTHER_KINDS: &str = "other";
 
 /// Why one orchestration did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     /// A short text without ids, because failures are counted by kind.
-    pub(crate) kind: String,
+    pub kind: String,
     /// The server's message, which is printed for the first failure of each kind.
-    pub(crate) message: Option<String>,
+    pub message: Option<String>,
 }
 
 impl Failure {
     /// Returns a failure without a message.
-    pub(crate) fn of_kind(kind: impl Into<String>) -> Self {
+    pub fn of_kind(kind: impl Into<String>) -> Self {
         Self {
             kind: kind.into(),
             message: None,
@@ -35,26 +35,27 @@ impl Failure {
 
 /// The counts of a run.
 #[derive(Debug, Clone)]
-pub(crate) struct Counts {
+pub struct Counts {
     /// Operations that succeeded within the window, regardless of their start.
-    pub(crate) completed: u64,
+    pub completed: u64,
     /// Latencies of the operations whose scheduled start is within the window, µs.
-    pub(crate) latency_us: Histogram<u64>,
+    pub latency_us: Histogram<u64>,
     /// Failures by kind, over the whole run.
-    pub(crate) failures: BTreeMap<String, u64>,
+    pub failures: BTreeMap<String, u64>,
     /// Operations that were started but neither succeeded nor failed, or that were due but never started.
-    pub(crate) unfinished: u64,
+    pub unfinished: u64,
 }
 
 /// Collects the tally of all runners.
 #[derive(Debug)]
-pub(super) struct Recorder {
+pub struct Recorder {
     window: Window,
     counts: Mutex<Counts>,
 }
 
 impl Recorder {
-    pub(super) fn new(window: Window) -> Self {
+    /// Creates a recorder that measures within `window`.
+    pub fn new(window: Window) -> Self {
         let counts = Counts {
             completed: 0,
             latency_us: Latency::histogram(),
@@ -67,11 +68,13 @@ impl Recorder {
         }
     }
 
-    pub(super) fn begun(&self) {
+    /// Counts the start of an operation.
+    pub fn begun(&self) {
         self.lock().unfinished += 1;
     }
 
-    pub(super) fn succeeded(&self, intended: Instant, finished: Instant) {
+    /// Counts an operation that was scheduled for `intended` and has succeeded.
+    pub fn succeeded(&self, intended: Instant, finished: Instant) {
         let mut counts = self.lock();
         counts.unfinished -= 1;
         if self.window.contains(finished) {
@@ -85,7 +88,8 @@ impl Recorder {
         }
     }
 
-    pub(super) fn failed(&self, failure: Failure) {
+    /// Counts a failed operation.
+    pub fn failed(&self, failure: Failure) {
         let mut counts = self.lock();
         counts.unfinished -= 1;
         let known =
@@ -107,7 +111,7 @@ impl Recorder {
     }
 
     /// Returns the tally. `untaken` is the number of operations that were due but never started.
-    pub(super) fn finish(&self, untaken: u64) -> Counts {
+    pub fn finish(&self, untaken: u64) -> Counts {
         let mut counts = self.lock().clone();
         counts.unfinished += untaken;
         counts

@@ -12,7 +12,7 @@ use crate::output::{ratio, rounded};
 
 /// A reading of the resource usage of server and client, and of the worker's counters.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Usage {
+pub struct Usage {
     server_cpu: Option<Duration>,
     server_rss_bytes: Option<u64>,
     client_cpu: Option<Duration>,
@@ -20,7 +20,8 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    pub(crate) fn read(server: Option<Process>, worker: Option<Totals>) -> Self {
+    /// Reads the usage of a server, of this process and of its worker.
+    pub fn read(server: Option<Process>, worker: Option<Totals>) -> Self {
         Self {
             server_cpu: server.and_then(Process::cpu),
             server_rss_bytes: server.and_then(Process::rss_bytes),
@@ -32,52 +33,69 @@ impl Usage {
 
 /// Measurements over the measured window.
 #[derive(Debug)]
-pub(crate) struct Figures {
-    pub(crate) elapsed: Duration,
-    pub(crate) completed: u64,
-    pub(crate) latency: Latency,
-    pub(crate) errors: Errors,
+pub struct Figures {
+    /// The length of the window.
+    pub elapsed: Duration,
+    /// Orchestrations that completed within the window.
+    pub completed: u64,
+    /// The time from the scheduled start to the completion.
+    pub latency: Latency,
+    /// The failures of the whole run.
+    pub errors: Errors,
     /// The work of the worker in this process.
-    pub(crate) done: Option<Done>,
+    pub done: Option<Done>,
     /// CPU seconds.
-    pub(crate) server_cpu_s: Option<f64>,
-    pub(crate) server_rss_bytes: Option<u64>,
+    pub server_cpu_s: Option<f64>,
+    /// The resident memory of the server at the end.
+    pub server_rss_bytes: Option<u64>,
     /// CPU seconds.
-    pub(crate) client_cpu_s: Option<f64>,
+    pub client_cpu_s: Option<f64>,
 }
 
 /// The work of a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Done {
+pub struct Done {
     /// Completed work items.
-    pub(crate) actions: u64,
+    pub actions: u64,
     /// Completed work items that were batches of entity operations.
-    pub(crate) batches: u64,
+    pub batches: u64,
     /// Entity operations in these batches.
-    pub(crate) operations: u64,
+    pub operations: u64,
 }
 
 /// Latencies in ms.
 #[derive(Debug, Clone, Serialize)]
-pub(crate) struct Latency {
-    pub(crate) p50: f64,
-    pub(crate) p90: f64,
-    pub(crate) p99: f64,
-    pub(crate) p999: f64,
-    pub(crate) max: f64,
-    pub(crate) mean: f64,
-    pub(crate) count: u64,
+pub struct Latency {
+    /// The median.
+    pub p50: f64,
+    /// The 90th percentile.
+    pub p90: f64,
+    /// The 99th percentile.
+    pub p99: f64,
+    /// The 99.9th percentile.
+    pub p999: f64,
+    /// The maximum.
+    pub max: f64,
+    /// The mean.
+    pub mean: f64,
+    /// The number of samples.
+    pub count: u64,
 }
 
+/// The operations that did not succeed.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(crate) struct Errors {
-    pub(crate) count: u64,
-    pub(crate) unfinished: u64,
-    pub(crate) by_kind: BTreeMap<String, u64>,
+pub struct Errors {
+    /// The number of failures.
+    pub count: u64,
+    /// Operations that were due but never finished.
+    pub unfinished: u64,
+    /// The number of failures of each kind.
+    pub by_kind: BTreeMap<String, u64>,
 }
 
 impl Figures {
-    pub(crate) fn of(readings: &Readings<Usage>) -> Self {
+    /// Computes the measurements between two readings.
+    pub fn of(readings: &Readings<Usage>) -> Self {
         let Readings {
             counts,
             before,
@@ -99,23 +117,25 @@ impl Figures {
         }
     }
 
-    pub(crate) fn per_s(&self) -> Option<f64> {
+    /// Returns the completed orchestrations per second.
+    pub fn per_s(&self) -> Option<f64> {
         ratio(self.completed as f64, self.elapsed.as_secs_f64())
     }
 
     /// Returns `cpu_s` divided by the number of completed orchestrations, in µs.
-    pub(crate) fn us_each(&self, cpu_s: Option<f64>) -> Option<f64> {
+    pub fn us_each(&self, cpu_s: Option<f64>) -> Option<f64> {
         cpu_s.and_then(|cpu_s| ratio(cpu_s * 1e6, self.completed as f64))
     }
 
     /// Returns whether at least one orchestration completed and none failed.
-    pub(crate) fn is_clean(&self) -> bool {
+    pub fn is_clean(&self) -> bool {
         self.completed > 0 && self.errors.is_none()
     }
 }
 
 impl Errors {
-    pub(crate) fn of(counts: &Counts) -> Self {
+    /// Sums up the failures of a run.
+    pub fn of(counts: &Counts) -> Self {
         Self {
             count: counts.failures.values().sum(),
             unfinished: counts.unfinished,
@@ -124,7 +144,7 @@ impl Errors {
     }
 
     /// Returns whether there were no failures and no unfinished operations.
-    pub(crate) fn is_none(&self) -> bool {
+    pub fn is_none(&self) -> bool {
         self.count == 0 && self.unfinished == 0
     }
 }
@@ -141,11 +161,12 @@ impl Done {
 
 impl Latency {
     /// Returns an empty histogram for latencies from 1 µs to one hour, with three significant digits.
-    pub(crate) fn histogram() -> Histogram<u64> {
+    pub fn histogram() -> Histogram<u64> {
         Histogram::new_with_bounds(1, 3_600_000_000, 3).expect("the bounds are in order")
     }
 
-    pub(crate) fn of(us: &Histogram<u64>) -> Self {
+    /// Summarizes a histogram of microseconds.
+    pub fn of(us: &Histogram<u64>) -> Self {
         let at = |quantile| rounded(us.value_at_quantile(quantile) as f64 / 1e3);
         Self {
             p50: at(0.5),
@@ -155,22 +176,6 @@ impl Latency {
             max: rounded(us.max() as f64 / 1e3),
             mean: rounded(us.mean() / 1e3),
             count: us.len(),
-        }
-    }
-}
-
-#[cfg(test)]
-impl Latency {
-    /// Returns latencies of which one half is 1 ms and the other half `p99` ms.
-    pub(crate) fn of_test(p99: f64) -> Self {
-        Self {
-            p50: 1.0,
-            p90: p99,
-            p99,
-            p999: p99,
-            max: p99,
-            mean: p99,
-            count: 100,
         }
     }
 }

@@ -9,7 +9,7 @@ use super::window::Window;
 
 /// Returns the scheduled starts until the window ends. All runners share it.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub struct Pace {
     window: Window,
     supply: Supply,
 }
@@ -35,7 +35,7 @@ struct Arrivals {
 
 impl Pace {
     /// Creates a closed loop: a runner starts its next orchestration as soon as it is free.
-    pub(crate) fn closed(window: Window) -> Self {
+    pub fn closed(window: Window) -> Self {
         Self {
             window,
             supply: Supply::Endless,
@@ -43,7 +43,7 @@ impl Pace {
     }
 
     /// Creates a closed loop that ends after `count` starts.
-    pub(crate) fn counted(count: u64) -> Self {
+    pub fn counted(count: u64) -> Self {
         Self {
             window: Window::until_done(),
             supply: Supply::Counted {
@@ -56,7 +56,7 @@ impl Pace {
     /// Creates an open loop with `per_second` starts per second. A late runner takes the oldest start that is left and
     /// keeps its scheduled time, so that waiting for a slow server counts as latency instead of reducing the load. This
     /// avoids "coordinated omission".
-    pub(crate) fn open(window: Window, per_second: f64) -> Self {
+    pub fn open(window: Window, per_second: f64) -> Self {
         Self {
             window,
             supply: Supply::Arrivals(Arrivals {

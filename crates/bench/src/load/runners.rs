@@ -21,23 +21,27 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(20);
 
 /// The parameters of a load.
 #[derive(Debug)]
-pub(crate) struct Load {
-    pub(crate) pace: Pace,
+pub struct Load {
+    /// When operations start.
+    pub pace: Pace,
     /// The maximum number of concurrent operations, also in an open loop.
-    pub(crate) runners: NonZeroUsize,
+    pub runners: NonZeroUsize,
     /// The time after the window in which running operations may finish. A load with a fixed number of operations waits
     /// for all of them without a limit.
-    pub(crate) drain_max: Duration,
+    pub drain_max: Duration,
 }
 
 /// The tally of a load, and the readings of a caller's function at the start and the end of the window.
 #[derive(Debug)]
-pub(crate) struct Readings<R> {
-    pub(crate) counts: Counts,
-    pub(crate) before: R,
-    pub(crate) after: R,
+pub struct Readings<R> {
+    /// The outcomes of the operations.
+    pub counts: Counts,
+    /// The reading at the start.
+    pub before: R,
+    /// The reading at the end.
+    pub after: R,
     /// The time between the two readings.
-    pub(crate) elapsed: Duration,
+    pub elapsed: Duration,
 }
 
 impl<A, B> Readings<(A, B)> {
@@ -55,7 +59,7 @@ impl<A, B> Readings<(A, B)> {
 
 /// Runs the load. `runner` creates the operation of each runner. `read` is called at the start and the end of the
 /// window, which ends after its duration or when the last of a fixed number of operations is done.
-pub(crate) async fn drive<R, O, F>(
+pub async fn drive<R, O, F>(
     load: Load,
     mut runner: impl FnMut() -> O,
     read: impl Fn() -> R,

@@ -29,7 +29,7 @@ const COUNT_DEFAULT: usize = 5;
 
 /// The work that is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Scenario {
+pub enum Scenario {
     /// `Hello` calls only, with no orchestrations
     Hello,
     /// Five activities in sequence
@@ -51,7 +51,8 @@ pub(crate) enum Scenario {
 }
 
 impl Scenario {
-    pub(crate) fn name(self) -> &'static str {
+    /// Returns the name on the command line.
+    pub fn name(self) -> &'static str {
         match self {
             Self::Hello => "hello",
             Self::Hello5 => "hello5",
@@ -149,7 +150,7 @@ impl Realism {
 }
 
 /// One run of a scenario against a server. All runners share it.
-pub(crate) struct Run {
+pub struct Run {
     shared: Arc<Shared>,
 }
 
@@ -172,7 +173,7 @@ impl Run {
     /// Creates a run that distributes orchestrations over `callers` round-robin. `callers` must not be empty,
     /// `entities` is the number of entities to signal or call, and `timeout` applies to one orchestration, call or
     /// signal.
-    pub(crate) fn new(
+    pub fn new(
         callers: Vec<Caller>,
         scenario: Scenario,
         plan: Plan<'static>,
@@ -217,7 +218,7 @@ impl Run {
     }
 
     /// Returns the operation that a runner repeats.
-    pub(crate) fn runner(&self) -> impl Fn() -> BoxFuture<'static, Result<(), Failure>> + use<> {
+    pub fn runner(&self) -> impl Fn() -> BoxFuture<'static, Result<(), Failure>> + use<> {
         let shared = Arc::clone(&self.shared);
         move || {
             let shared = Arc::clone(&shared);
@@ -346,7 +347,7 @@ fn check(state: &OrchestrationState, output: &str) -> Result<(), Failure> {
 }
 
 /// Returns a prefix for instance ids that is unique to this run, from the time and the process id.
-pub(crate) fn run_prefix(name: &str) -> String {
+pub fn run_prefix(name: &str) -> String {
     let since_epoch = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default();
@@ -358,7 +359,7 @@ pub(crate) fn run_prefix(name: &str) -> String {
 }
 
 /// Converts the error of a call to a failure, whose kind consists of the RPC's name and the status code.
-pub(crate) fn called(error: CallError) -> Failure {
+pub fn called(error: CallError) -> Failure {
     Failure {
         kind: format!("{}: {:?}", error.rpc, error.code),
         message: Some(error.message),

@@ -33,7 +33,7 @@ impl Service {
 
 /// The calls of a scenario's client, over either service.
 #[derive(Debug, Clone)]
-pub(crate) struct Caller {
+pub struct Caller {
     client: Client,
     backend: Option<BackendClient>,
 }

@@ -1,6 +1,6 @@
 //! Measures the unit of cost before and after a load.
 
-use std::{num::NonZeroUsize, time::Duration};
+use std::{num::NonZeroUsize, path::Path, time::Duration};
 
 use anyhow::Context;
 
@@ -8,7 +8,7 @@ use crate::empty_call::{self, EmptyServer, Unit};
 
 /// Measures the unit twice, half of the time before and half after the load, so that a gradual change of the machine's
 /// speed affects both in the same way.
-pub(crate) struct Units {
+pub struct Units {
     server: Option<EmptyServer>,
     duration: Duration,
     in_flight: NonZeroUsize,
@@ -16,16 +16,17 @@ pub(crate) struct Units {
 }
 
 impl Units {
-    /// Starts the server of the empty call. Both measurements together take `duration`. If it is zero, nothing is
-    /// measured.
-    pub(crate) async fn start(
+    /// Starts the server of the empty call from `program`, a `longhaul` binary. Both measurements together take
+    /// `duration`. If it is zero, nothing is measured.
+    pub async fn start(
+        program: &Path,
         duration: Duration,
         in_flight: NonZeroUsize,
         connections: NonZeroUsize,
     ) -> anyhow::Result<Self> {
         let server = match duration.is_zero() {
             true => None,
-            false => Some(EmptyServer::start().await?),
+            false => Some(EmptyServer::start(program).await?),
         };
         Ok(Self {
             server,
@@ -36,7 +37,7 @@ impl Units {
     }
 
     /// Takes one of the two measurements.
-    pub(crate) async fn measure(&self) -> anyhow::Result<Unit> {
+    pub async fn measure(&self) -> anyhow::Result<Unit> {
         match &self.server {
             None => Ok(Unit::default()),
             Some(server) => {

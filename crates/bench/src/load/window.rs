@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// The time from the end of the warm-up to the end of the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Window {
+pub struct Window {
     /// The start of the load.
     pub(super) load: Instant,
     /// The start of the measurement.
@@ -15,7 +15,7 @@ pub(crate) struct Window {
 
 impl Window {
     /// Returns a window in which the load starts now and is measured after `warmup`, for `duration`.
-    pub(crate) fn starting_now(warmup: Duration, duration: Duration) -> Self {
+    pub fn starting_now(warmup: Duration, duration: Duration) -> Self {
         let load = Instant::now();
         Self {
             load,
@@ -25,7 +25,7 @@ impl Window {
     }
 
     /// Returns a window that starts now and has no end.
-    pub(crate) fn until_done() -> Self {
+    pub fn until_done() -> Self {
         let load = Instant::now();
         Self {
             load,
@@ -34,11 +34,13 @@ impl Window {
         }
     }
 
-    pub(crate) fn contains(&self, at: Instant) -> bool {
+    /// Returns whether `at` is measured.
+    pub fn contains(&self, at: Instant) -> bool {
         self.start <= at && !self.is_over(at)
     }
 
-    pub(crate) fn is_over(&self, at: Instant) -> bool {
+    /// Returns whether the window has ended by `at`.
+    pub fn is_over(&self, at: Instant) -> bool {
         self.end.is_some_and(|end| end <= at)
     }
 }

@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 
 /// The input of every scenario's orchestration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Plan<'a> {
+pub struct Plan<'a> {
     /// The number of steps.
-    pub(crate) count: usize,
+    pub count: usize,
     /// The duration of each timer.
-    pub(crate) delay_ms: u32,
+    pub delay_ms: u32,
     /// Text that is part of the instance's input, and of the input and the result of every step.
     #[serde(borrow)]
-    pub(crate) payload: Cow<'a, str>,
+    pub payload: Cow<'a, str>,
     /// The id of the entity to call, if the steps are entity calls.
     #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
-    pub(crate) entity: Cow<'a, str>,
+    pub entity: Cow<'a, str>,
 }
 
 impl<'a> Plan<'a> {
@@ -24,7 +24,8 @@ impl<'a> Plan<'a> {
         serde_json::from_str(json)
     }
 
-    pub(crate) fn to_json(&self) -> String {
+    /// Returns the plan as the input of an instance.
+    pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("numbers and text are JSON")
     }
 

@@ -1,7 +1,7 @@
 //! A scratch server: `longhaul dev` as a child process, with a temporary directory and free ports.
 
 use std::{
-    fs,
+    fs, io,
     net::TcpListener,
     ops::Range,
     os::unix::process::CommandExt,
@@ -39,7 +39,7 @@ const ISOLATION: [(&str, &str); 6] = [
 
 /// Arguments for scratch servers.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct ScratchArgs {
+pub struct ScratchArgs {
     /// Where to put the scratch server's data; use the same kind of disk as in production [default: the system's
     /// temporary directory]
     #[arg(long, value_name = "DIR")]
@@ -51,7 +51,18 @@ pub(crate) struct ScratchArgs {
 
     /// Extra latency for each disk sync on the scratch server, such as `1ms`
     #[arg(long, value_parser = sync_delay)]
-    pub(crate) sync_delay: Option<Duration>,
+    pub sync_delay: Option<Duration>,
+
+    /// The `longhaul` binary to start, if it is not the running one.
+    #[arg(skip)]
+    pub binary: Option<PathBuf>,
+}
+
+impl ScratchArgs {
+    /// Returns the path of the `longhaul` binary to start.
+    pub fn program(&self) -> io::Result<PathBuf> {
+        self.binary.clone().map_or_else(std::env::current_exe, Ok)
+    }
 }
 
 /// Parses a value within the range of the setting `wal.sync_delay`.
@@ -66,7 +77,7 @@ fn sync_delay(text: &str) -> anyhow::Result<Duration> {
 
 /// The way to stop a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub enum Stop {
     /// SIGTERM: the server shuts down gracefully.
     Gracefully,
     /// SIGKILL: the server ends at once, as in a crash.
@@ -75,15 +86,19 @@ pub(crate) enum Stop {
 
 /// A client of a server that has responded, the time of its start, and how long the start took.
 #[derive(Debug)]
-pub(crate) struct Ready {
-    pub(crate) client: Client,
-    pub(crate) started: Instant,
-    pub(crate) after: Duration,
+pub struct Ready {
+    /// A client that is connected to the server.
+    pub client: Client,
+    /// When the process was started.
+    pub started: Instant,
+    /// The time until it responded.
+    pub after: Duration,
 }
 
 /// A scratch server with its directory and ports. Dropping it kills the process and deletes the directory.
 #[derive(Debug)]
-pub(crate) struct ScratchServer {
+pub struct ScratchServer {
+    program: PathBuf,
     child: Option<Child>,
     dir: TempDir,
     port: u16,
@@ -94,12 +109,12 @@ pub(crate) struct ScratchServer {
 
 impl ScratchServer {
     /// Creates an empty directory and chooses two free ports. Does not start the server.
-    pub(crate) fn create(args: &ScratchArgs) -> anyhow::Result<Self> {
+    pub fn create(args: &ScratchArgs) -> anyhow::Result<Self> {
         Self::with_settings(args, Vec::new())
     }
 
     /// Creates a scratch server like [`Self::create`], with additional environment variables that configure it.
-    pub(crate) fn with_settings(
+    pub fn with_settings(
         args: &ScratchArgs,
         mut settings: Vec<(&'static str, String)>,
     ) -> anyhow::Result<Self> {
@@ -122,6 +137,7 @@ impl ScratchServer {
         }
         let (port, dashboard_port) = (free_port()?, free_port()?);
         Ok(Self {
+            program: args.program()?,
             child: None,
             dir,
             port,
@@ -131,27 +147,29 @@ impl ScratchServer {
         })
     }
 
-    pub(crate) fn endpoint(&self) -> anyhow::Result<Endpoint> {
+    /// Returns the endpoint for clients and workers.
+    pub fn endpoint(&self) -> anyhow::Result<Endpoint> {
         Ok(Endpoint::new(&format!("http://127.0.0.1:{}", self.port))?)
     }
 
     /// Returns the port of the dashboard and the metrics on 127.0.0.1.
-    pub(crate) fn dashboard_port(&self) -> u16 {
+    pub fn dashboard_port(&self) -> u16 {
         self.dashboard_port
     }
 
-    pub(crate) fn process(&self) -> Option<Process> {
+    /// Returns the process, if it has been started.
+    pub fn process(&self) -> Option<Process> {
         self.child.as_ref().map(Child::process)
     }
 
     /// Returns the size of the data directory.
-    pub(crate) fn data_bytes(&self) -> u64 {
+    pub fn data_bytes(&self) -> u64 {
         bytes_below(&self.data_dir())
     }
 
     /// Starts the server, with the same directory and ports each time, and waits until it responds.
-    pub(crate) async fn start(&mut self) -> anyhow::Result<Ready> {
-        let mut command = Command::new(std::env::current_exe()?);
+    pub async fn start(&mut self) -> anyhow::Result<Ready> {
+        let mut command = Command::new(&self.program);
         self.isolate(&mut command);
         command
             .arg("dev")
@@ -181,7 +199,7 @@ impl ScratchServer {
     ///
     /// # Errors
     /// Fails if the server had already ended by itself. The error contains the last lines of its log.
-    pub(crate) async fn stop(&mut self, how: Stop) -> anyhow::Result<()> {
+    pub async fn stop(&mut self, how: Stop) -> anyhow::Result<()> {
         let Some(mut child) = self.child.take() else {
             return Ok(());
         };
@@ -224,7 +242,7 @@ async fn hello(endpoint: &Endpoint) -> anyhow::Result<Client> {
 /// Returns a port that nothing listens on, and that was not returned before. It is below the ports of outgoing connections, of
 /// which a large cluster opens thousands before its last node listens. If another process takes it before the server does, the
 /// server fails to start and reports it.
-pub(crate) fn free_port() -> anyhow::Result<u16> {
+pub fn free_port() -> anyhow::Result<u16> {
     const PORTS: Range<u32> = 10_000..20_000;
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     // Benchmarks that run side by side begin at different ports.

@@ -7,15 +7,7 @@ use super::{Build, REQUIRES, Surface};
 
 /// Commands that work, although the help of their parents does not list them.
 const HIDDEN_COMMANDS: &[&str] = &[
-    "bench cluster",
-    "bench counts",
     "bench empty-server",
-    "bench idle",
-    "bench restart",
-    "bench scale",
-    "bench sequence",
-    "bench stored",
-    "bench waiting",
     "cluster members",
     "entity clean",
     "kubernetes",
