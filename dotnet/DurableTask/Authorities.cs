@@ -62,7 +62,7 @@ sealed class Authorities
         // Windows exports a certificate as DER, which begins with a long sequence.
         var pem = content is [0x30, 0x81 or 0x82, ..]
             ? PemEncoding.WriteString("CERTIFICATE", content)
-            : string.Join('\n', SavedFiles.Text(content).Split('\n').Select(line => line.Trim().TrimStart('\uFEFF')));
+            : string.Join('\n', SavedFiles.Text(Option, file, content).Split('\n').Select(line => line.Trim().TrimStart('\uFEFF')));
         var authorities = new X509Certificate2Collection();
         try
         {

@@ -53,7 +53,7 @@ sealed class Key
         return current;
     }
 
-    static string Read(string file) => Clean(SavedFiles.Text(SavedFiles.Read("KeyFile", file)))
+    static string Read(string file) => Clean(SavedFiles.Text("KeyFile", file, SavedFiles.Read("KeyFile", file)))
         ?? throw SavedFiles.Invalid("KeyFile", file, $"does not contain a key. {Expected}");
 
     /// <summary>Returns the text without what surrounds it, or null if that is not one word of printable ASCII.</summary>

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.RegularExpressions;
 
 namespace Longhaul.DurableTask;
@@ -26,17 +25,15 @@ static partial class SavedFiles
         }
     }
 
-    /// <summary>Returns the text of a file in UTF-8 or UTF-16, with or without a byte order mark, if it begins with ASCII.</summary>
-    public static string Text(byte[] content)
+    /// <summary>Returns the text of a file, which is UTF-8 unless a byte order mark says otherwise.</summary>
+    /// <exception cref="ArgumentException">The content is not text.</exception>
+    public static string Text(string option, string path, byte[] content)
     {
-        var withoutMark = content switch
-        {
-            [not 0, 0, ..] => Encoding.Unicode,
-            [0, not 0, ..] => Encoding.BigEndianUnicode,
-            _ => Encoding.UTF8,
-        };
-        using var reader = new StreamReader(new MemoryStream(content), withoutMark, detectEncodingFromByteOrderMarks: true);
-        return reader.ReadToEnd();
+        using var reader = new StreamReader(new MemoryStream(content));
+        var text = reader.ReadToEnd();
+        return text.Contains('\0')
+            ? throw Invalid(option, path, "is binary, or UTF-16 without a byte order mark. Save it as UTF-8")
+            : text;
     }
 
     /// <summary>Returns the error for an unusable file.</summary>

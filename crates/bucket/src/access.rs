@@ -39,15 +39,16 @@ impl Credentials {
             return Ok(std::env::vars_os().filter_map(as_text).collect());
         };
         let failed = |reason| BucketError::new(format!("the credentials in {self}: {reason}"));
-        let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
+        let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let text =
+            longhaul_types::text::decode(&bytes).map_err(|error| failed(error.to_string()))?;
         parse(&text).map_err(|line| failed(format!("line {line} is not NAME=value; a value, such as a key in JSON, has to be on one line")))
     }
 }
 
 /// Parses variables as shells and Docker read them. An error has the number of the line, because the line may be a secret.
 fn parse(text: &str) -> Result<BTreeMap<String, String>, usize> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    let lines = (1_usize..).zip(lines);
+    let lines = (1_usize..).zip(text.lines().map(str::trim));
     lines
         .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'))
         .map(|(number, line)| {
@@ -93,7 +94,13 @@ mod tests {
         let text = "\u{feff}# keys\r\nexport A=\"1 2\"\r\n\r\nB = 'x'\nC=a=b==\n";
         let expected = [("A", "1 2"), ("B", "x"), ("C", "a=b==")];
         let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        assert_eq!(parse(text), Ok(expected.into()));
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [text.as_bytes().to_vec(), utf16] {
+            std::fs::write(&file, saved).unwrap();
+            let variables = Credentials::File(file.path().to_owned()).variables();
+            assert_eq!(variables.unwrap(), BTreeMap::from(expected.clone()));
+        }
         assert_eq!(parse("A=1\nsecret"), Err(2));
     }
 }

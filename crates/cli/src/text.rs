@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use longhaul_http_types::Time;
 
 /// Returns the text on one line, with control characters and line ends escaped, so that it is safe to print on a
@@ -97,14 +98,7 @@ fn acts_on_terminals(c: char) -> bool {
 
 /// Formats a size with its largest unit, such as `1.5 GiB`.
 pub(crate) fn bytes(count: u64) -> String {
-    match (count.max(1).ilog2() / 10).min(4) {
-        0 => format!("{count} B"),
-        power => format!(
-            "{:.1} {}iB",
-            count as f64 / (1_u64 << (10 * power)) as f64,
-            ["K", "M", "G", "T"][power as usize - 1]
-        ),
-    }
+    ByteSize(count).display().iec().to_string()
 }
 
 /// Returns the two largest units of a duration, such as `1h 2m`.
@@ -191,6 +185,12 @@ mod tests {
                 expected
             );
         }
+    }
+
+    #[test]
+    fn sizes_have_their_largest_binary_unit() {
+        let shown = [0, 1_023, 1_024, 1 << 20, 3 << 29].map(bytes);
+        assert_eq!(shown, ["0 B", "1023 B", "1.0 KiB", "1.0 MiB", "1.5 GiB"]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use axum::extract::{Path, Query, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
+use data_encoding::HEXLOWER;
 use longhaul_http_types::encoded;
 use rust_embed::{Embed, EmbeddedFile};
 use serde::Deserialize;
@@ -122,12 +123,7 @@ fn answer(path: &str, file: &EmbeddedFile, headers: &HeaderMap) -> Response {
 
 fn etag(file: &EmbeddedFile) -> String {
     let hash = file.metadata.sha256_hash();
-    let hex: String = hash
-        .iter()
-        .take(16)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    format!("\"{hex}\"")
+    format!("\"{}\"", HEXLOWER.encode(&hash[..16]))
 }
 
 /// Returns the file, in a compressed form if there is one that the client accepts.

@@ -11,6 +11,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use longhaul_http_types::encoded;
+use longhaul_types::text;
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Omitted, Server, Source};
@@ -25,7 +26,7 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 #[derive(Debug, Serialize, Deserialize)]
 struct Manifest {
     hub: String,
-    /// Absent in directories from release 0.4.0.
+    /// Absent in older directories.
     server: Option<Server>,
     files: u64,
     /// Whether failed instances were selected instead of open ones.
@@ -236,21 +237,7 @@ fn read(path: &Path) -> io::Result<String> {
     if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("it is not a file of at most 1 GiB"));
     }
-    decode(fs::read(path)?).ok_or_else(|| io::Error::other("it is not text in UTF-8 or UTF-16"))
-}
-
-/// Decodes text by its byte order mark, which Windows editors and PowerShell add. Text without one is UTF-8.
-fn decode(bytes: Vec<u8>) -> Option<String> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks(2).map(|pair| pair.try_into().ok().map(unit));
-        String::from_utf16(&units.collect::<Option<Vec<_>>>()?).ok()
-    };
-    match &*bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(bytes).ok(),
-    }
+    Ok(text::decode(&fs::read(path)?)?)
 }
 
 /// Writes a file that only its owner can read, because histories have real payloads.
@@ -307,6 +294,7 @@ mod tests {
 
     #[test]
     fn a_byte_order_mark_selects_the_encoding() {
+        let file = tempfile::NamedTempFile::new().unwrap();
         for (bytes, expected) in [
             (&b"K\xc3\xb6"[..], Some("Kö")),
             (b"\xef\xbb\xbfK\xc3\xb6", Some("Kö")),
@@ -314,13 +302,15 @@ mod tests {
             (b"\xfe\xff\0K\0\xf6", Some("Kö")),
             (b"\xff\xfeK", None),
             (b"K\xf6", None),
+            (b"K\0o\0", None),
         ] {
-            assert_eq!(decode(bytes.to_vec()).as_deref(), expected, "{bytes:?}");
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read(file.path()).ok().as_deref(), expected, "{bytes:?}");
         }
     }
 
     #[test]
-    fn files_that_the_user_adds_to_a_directory_of_the_previous_release_are_supplied() {
+    fn files_that_the_user_adds_to_an_older_directory_are_supplied() {
         let dir = tempfile::tempdir().unwrap();
         let manifest = r#"{"hub":"orders","files":1,"notBegun":[],"notSampled":0}"#;
         for (name, text) in [
@@ -353,7 +343,7 @@ mod tests {
         };
 
         let content = read_as("1\r\n2").unwrap().unwrap().content;
-        assert_eq!(content.unwrap(), "1\r\n2");
+        assert_eq!(content.unwrap(), "1\n2");
         assert!(matches!(read_as("1\n"), Err(Error::Truncated(named)) if named == file));
     }
 }

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use encoding_rs::{Encoding, UTF_8};
+
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
 const PEM_BEGIN: &[u8] = b"-----BEGIN";
@@ -12,11 +14,13 @@ pub enum NotText {
     /// The line, counted from 1, is not valid UTF-8.
     #[error("line {0} is not text in UTF-8; save the file as UTF-8, and certificates as PEM")]
     Utf8(usize),
-    /// The bytes begin like UTF-16, but are not valid.
+    /// The bytes begin with the byte order mark of UTF-16, but are not valid.
     #[error("the text is damaged UTF-16, or mixed with UTF-8; save the file as UTF-8")]
     Utf16,
-    /// The bytes are binary, or text in UTF-32.
-    #[error("the content is binary or UTF-32; save the file as UTF-8, and certificates as PEM")]
+    /// The text contains NUL characters.
+    #[error(
+        "the content is binary, UTF-32, or UTF-16 without a byte order mark; save the file as UTF-8, and certificates as PEM"
+    )]
     Binary,
 }
 
@@ -26,21 +30,24 @@ impl From<NotText> for io::Error {
     }
 }
 
-/// Returns the text in UTF-8 or UTF-16, without its byte order mark, and with `\n` at the ends of lines.
+/// Returns the text without its byte order mark, and with `\n` at the ends of lines. It is UTF-8, unless the mark says UTF-16.
 ///
 /// # Errors
-/// [`NotText`]. Other encodings are not guessed, because a wrong guess would change ids and inputs unnoticed.
+/// [`NotText`]. Encodings are not guessed, because a wrong guess would change ids and inputs unnoticed.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes)?,
-        _ => utf8(bytes)?,
-    };
+    let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+    // A PEM block in UTF-8 that was appended to UTF-16 would be read as other characters, and be ignored.
+    let has_utf8_pem = || bytes.windows(PEM_BEGIN.len()).any(|it| it == PEM_BEGIN);
     if text.contains('\0') {
-        return Err(NotText::Binary);
+        Err(NotText::Binary)
+    } else if encoding != UTF_8 && (is_malformed || has_utf8_pem()) {
+        Err(NotText::Utf16)
+    } else if is_malformed {
+        let valid = &bytes[..Encoding::utf8_valid_up_to(bytes)];
+        Err(NotText::Utf8(valid.split(|byte| *byte == b'\n').count()))
+    } else {
+        Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
     }
-    let text = text.trim_start_matches(BYTE_ORDER_MARK);
-    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
 /// Returns the text like [`decode`], without the white space around each line: for keys, certificates and lists, which people
@@ -58,26 +65,6 @@ pub fn decode_trimmed(bytes: &[u8]) -> Result<String, NotText> {
     Ok(lines.join("\n"))
 }
 
-fn utf8(bytes: &[u8]) -> Result<String, NotText> {
-    let text = str::from_utf8(bytes).map_err(|error| {
-        let lines = bytes[..error.valid_up_to()].split(|byte| *byte == b'\n');
-        NotText::Utf8(lines.count())
-    });
-    text.map(str::to_owned)
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (units, []) = bytes.as_chunks() else {
-        return Err(NotText::Utf16);
-    };
-    // A PEM block in UTF-8 that was appended would be read as other characters, and be ignored.
-    if bytes.windows(PEM_BEGIN.len()).any(|it| it == PEM_BEGIN) {
-        return Err(NotText::Utf16);
-    }
-    let text = char::decode_utf16(units.iter().copied().map(unit));
-    text.collect::<Result<_, _>>().map_err(|_| NotText::Utf16)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,16 +73,16 @@ mod tests {
     fn every_way_to_save_a_text_gives_the_same_text() {
         let clean = "order-1\n größe 🚚\n";
         for line_end in ["\n", "\r\n", "\r"] {
-            for mark in ["", "\u{feff}"] {
-                let text = format!("{mark}{}", clean.replace('\n', line_end));
-                let units = || text.encode_utf16();
-                for saved in [
-                    text.clone().into_bytes(),
-                    units().flat_map(u16::to_le_bytes).collect(),
-                    units().flat_map(u16::to_be_bytes).collect(),
-                ] {
-                    assert_eq!(decode(&saved).as_deref(), Ok(clean), "{saved:?}");
-                }
+            let text = clean.replace('\n', line_end);
+            let marked = format!("\u{feff}{text}");
+            let units = || marked.encode_utf16();
+            for saved in [
+                text.into_bytes(),
+                marked.clone().into_bytes(),
+                units().flat_map(u16::to_le_bytes).collect(),
+                units().flat_map(u16::to_be_bytes).collect(),
+            ] {
+                assert_eq!(decode(&saved).as_deref(), Ok(clean), "{saved:?}");
             }
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
@@ -108,6 +95,14 @@ mod tests {
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Utf16));
         assert_eq!(decode(b"\xff\xfea\0-----BEGIN"), Err(NotText::Utf16));
         assert_eq!(decode(b"\xff\xfe\0\0a\0\0\0"), Err(NotText::Binary));
+    }
+
+    #[test]
+    fn utf16_without_a_byte_order_mark_is_rejected_with_advice() {
+        for saved in [b"a\0b\0", b"\0a\0b", b"K\0\xf6\0"] {
+            let error = decode(saved).expect_err("rejected").to_string();
+            assert!(error.contains("without a byte order mark; save"), "{error}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use longhaul_http_types::{Concern, FailedStep, Orchestration, Phrase, Why, phrase};
 
 use super::instance::{Goal, tables};
@@ -113,8 +114,13 @@ pub(super) async fn until(
     let interval = session.look_interval;
     let looking = async {
         // Start with short pauses, so that the result of a short orchestration is printed soon.
-        let mut pause = interval / 20;
+        let mut pauses = ExponentialBuilder::new()
+            .with_min_delay(interval / 20)
+            .with_max_delay(interval)
+            .without_max_times()
+            .build();
         loop {
+            let pause = pauses.next().unwrap_or(interval);
             let looked = api.get::<Orchestration>(&path, &[]).await;
             match looked {
                 Ok(instance) => {
@@ -133,7 +139,6 @@ pub(super) async fn until(
                 Err(failure) => return Err(failure),
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(interval);
         }
     };
     let (instance, as_wanted) = match timeout {

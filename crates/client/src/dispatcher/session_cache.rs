@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     backend::Session,
     call_error::CallError,
-    worker::{backoff::Backoff, retry::retried},
+    worker::{backoff, retry::retried},
 };
 
 /// One work item that the worker keeps in an extended session.
@@ -47,7 +47,7 @@ impl Keeping {
     where
         R: Future<Output = Result<Session, CallError>>,
     {
-        let mut backoff = Backoff::new();
+        let mut pauses = backoff::pauses();
         loop {
             let session = self.session.insert(retried(&keep).await?);
             let next = timeout(self.idle_max, session.next());
@@ -57,7 +57,7 @@ impl Keeping {
                 Some(Ok(Ok(messages))) => return Ok(messages),
                 Some(Ok(Err(failure))) if failure.is_transient() => {
                     tracing::debug!(%failure, "extended session interrupted; reconnecting");
-                    tokio::time::sleep(backoff.next()).await;
+                    tokio::time::sleep(pauses.next().unwrap_or(backoff::LONGEST)).await;
                 }
                 Some(Ok(Err(failure))) => {
                     tracing::debug!(%failure, "extended session ended");

@@ -2,27 +2,17 @@
 
 use std::time::Duration;
 
-const FIRST: Duration = Duration::from_millis(50);
-const LONGEST: Duration = Duration::from_secs(5);
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 
-/// A pause that doubles from 50 ms to 5 s. [`Backoff::reset`] starts over after a success.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Backoff(Duration);
+pub(crate) const LONGEST: Duration = Duration::from_secs(5);
 
-impl Backoff {
-    pub(crate) fn new() -> Self {
-        Self(FIRST)
-    }
-
-    pub(crate) fn reset(&mut self) {
-        self.0 = FIRST;
-    }
-
-    pub(crate) fn next(&mut self) -> Duration {
-        let pause = self.0;
-        self.0 = (pause * 2).min(LONGEST);
-        pause
-    }
+/// Returns endless pauses that double from 50 ms to [`LONGEST`].
+pub(crate) fn pauses() -> ExponentialBackoff {
+    ExponentialBuilder::new()
+        .with_min_delay(Duration::from_millis(50))
+        .with_max_delay(LONGEST)
+        .without_max_times()
+        .build()
 }
 
 #[cfg(test)]
@@ -30,11 +20,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doubles_up_to_the_longest_and_starts_over() {
-        let mut backoff = Backoff::new();
-        let pauses: Vec<u128> = (0..9).map(|_| backoff.next().as_millis()).collect();
+    fn pauses_double_up_to_the_longest() {
+        let pauses = Vec::from_iter(pauses().take(9).map(|it| it.as_millis()));
         assert_eq!(pauses, [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000]);
-        backoff.reset();
-        assert_eq!(backoff.next(), FIRST);
     }
 }

@@ -1,10 +1,10 @@
 //! Retries of calls that fail for a transient reason.
 
-use super::backoff::Backoff;
+use super::backoff;
 use crate::call_error::CallError;
 
 /// After this many failed attempts, the worker gives the work item back and the server delivers it again.
-const ATTEMPTS_MAX: u32 = 10;
+const ATTEMPTS_MAX: usize = 10;
 
 /// Repeats a call, with backoff, while it fails for a transient reason: ten attempts in about 16 seconds. The call must
 /// be safe to repeat, as a completion is, whose token names the lease.
@@ -15,15 +15,11 @@ pub async fn retried<R, T>(call: impl Fn() -> R) -> Result<T, CallError>
 where
     R: Future<Output = Result<T, CallError>>,
 {
-    let mut backoff = Backoff::new();
-    let mut attempt = 1;
-    loop {
+    for pause in backoff::pauses().take(ATTEMPTS_MAX - 1) {
         match call().await {
-            Err(failure) if failure.is_transient() && attempt < ATTEMPTS_MAX => {
-                attempt += 1;
-                tokio::time::sleep(backoff.next()).await;
-            }
+            Err(failure) if failure.is_transient() => tokio::time::sleep(pause).await,
             outcome => return outcome,
         }
     }
+    call().await
 }

@@ -2,6 +2,7 @@
 
 use std::{mem, sync::Arc, time::Duration};
 
+use backon::ExponentialBackoff;
 use longhaul_contract::sidecar::{
     EntityFilter, GetWorkItemsRequest, WorkItem, WorkItemFilters, WorkerCapability,
     work_item::Request,
@@ -10,8 +11,7 @@ use tokio::{sync::Semaphore, task::JoinHandle, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
-    History, Host, Slots,
-    backoff::Backoff,
+    History, Host, Slots, backoff,
     totals::{Counters, Totals, add_one},
 };
 use crate::{Code, call_error::CallError, client::WorkItemStream};
@@ -93,10 +93,10 @@ pub(crate) async fn serve<S: Service>(
     stop: CancellationToken,
 ) {
     let mut jobs = Jobs::new(service, request, slots);
-    let mut backoff = Backoff::new();
+    let mut pauses = backoff::pauses();
     while !stop.is_cancelled() {
         // Open the stream again, no matter why it ended. The pause grows until a stream has delivered an item.
-        match jobs.serve_stream(&mut backoff, &stop).await {
+        match jobs.serve_stream(&mut pauses, &stop).await {
             Err(failure)
                 if matches!(
                     failure.code,
@@ -108,8 +108,8 @@ pub(crate) async fn serve<S: Service>(
             Err(failure) => tracing::debug!(%failure, "work-item stream ended; opening it again"),
             Ok(()) => {}
         }
-        stop.run_until_cancelled(tokio::time::sleep(backoff.next()))
-            .await;
+        let pause = pauses.next().unwrap_or(backoff::LONGEST);
+        stop.run_until_cancelled(tokio::time::sleep(pause)).await;
     }
     jobs.finish().await;
 }
@@ -144,7 +144,7 @@ impl<S: Service> Jobs<S> {
 
     async fn serve_stream(
         &mut self,
-        backoff: &mut Backoff,
+        pauses: &mut ExponentialBackoff,
         stop: &CancellationToken,
     ) -> Result<(), CallError> {
         let opened = stop
@@ -165,7 +165,7 @@ impl<S: Service> Jobs<S> {
         add_one(&self.service.totals().streams);
         while let Some(item) = stop.run_until_cancelled(next(&mut stream)).await {
             let Some(item) = item? else { return Ok(()) };
-            backoff.reset();
+            *pauses = backoff::pauses();
             if !matches!(item.request, Some(Request::HealthPing(_))) {
                 self.begin(item).await;
             }

@@ -82,9 +82,7 @@ public sealed class KeysAndAuthorities(SecuredServer server) : IClassFixture<Sec
     [Theory]
     [InlineData("utf-8", false)]
     [InlineData("utf-8", true)]
-    [InlineData("utf-16", false)]
     [InlineData("utf-16", true)]
-    [InlineData("utf-16BE", false)]
     [InlineData("utf-16BE", true)]
     public async Task Files_can_have_other_encodings_line_ends_and_indentation(string name, bool withMark)
     {
@@ -93,6 +91,20 @@ public sealed class KeysAndAuthorities(SecuredServer server) : IClassFixture<Sec
             server.Save([.. withMark ? encoding.GetPreamble() : [], .. encoding.GetBytes($"  {text}\n".Replace("\n", " \r\n\t  "))]);
 
         await Connect($"Endpoint={server.Endpoint};KeyFile={Save(server.Key)};CaFile={Save(File.ReadAllText(server.CaFile))}");
+    }
+
+    [Theory]
+    [InlineData("utf-16")]
+    [InlineData("utf-16BE")]
+    public async Task UTF_16_without_a_byte_order_mark_is_rejected_with_advice(string name)
+    {
+        string Save(string text) => server.Save(Encoding.GetEncoding(name).GetBytes(text));
+
+        foreach (var files in new[] { $"KeyFile={Save(server.Key)};CaFile={server.CaFile}", $"Key={server.Key};CaFile={Save(File.ReadAllText(server.CaFile))}" })
+        {
+            var error = await Assert.ThrowsAsync<ArgumentException>(() => Connect($"Endpoint={server.Endpoint};{files}"));
+            Assert.Contains("without a byte order mark. Save it as UTF-8", error.Message);
+        }
     }
 
     [Fact]

@@ -125,6 +125,7 @@ fn files_that_cannot_be_read_without_guessing_are_refused_with_the_cause() {
             "line 2 is not text in UTF-8",
         ),
         (&batch, b"\xef\xbb\xbf\r\n", "contains no instance IDs"),
+        (&batch, b"a\0b\0", "UTF-16 without a byte order mark"),
         (
             &["hub", "list", "--key-file"],
             b"my key:\nlh_abc\n",
