@@ -1,11 +1,11 @@
-//! `longhaul entity`: lists, shows, signals and cleans entities.
+//! `longhaul entity`: lists, shows, signals and deletes entities.
 
 use std::cell::Cell;
 
 use clap::{Args, Subcommand};
 use longhaul_http_types::{
-    CleanRequest, Cleaned, EntitiesDeleted, Entity, EntityDeletion, FailedOperations, InstanceRef,
-    Page, RetryRequest, SignalRequest, StateSize,
+    EntitiesDeleted, Entity, EntityDeletion, FailedOperations, InstanceRef, Page, RetryRequest,
+    SignalRequest, StateSize,
 };
 
 use super::input::{Input, time};
@@ -54,9 +54,6 @@ pub enum EntityCommand {
     },
     /// Delete an entity and its state, or all entities with a given name
     Delete(DeleteArgs),
-    /// Remove empty entities and release locks held by finished orchestrations
-    #[command(hide = true)]
-    Clean(InHub),
 }
 
 /// Arguments of `longhaul entity list`.
@@ -166,16 +163,6 @@ pub(super) async fn execute(
             return retry(named, "entities", request, session).await;
         }
         EntityCommand::Delete(args) => delete(args, session).await?,
-        EntityCommand::Clean(target) => {
-            let api = Api::open_hub(&target)?;
-            let path = api.in_hub(&["entities", "clean"]);
-            let cleaned: Cleaned = api.post(&path, &CleanRequest::default()).await?;
-            let table = format!(
-                "removed {}, released {} locks",
-                cleaned.removed, cleaned.released
-            );
-            session.say(target.target.output, shown(&cleaned, table))?;
-        }
     }
     Ok(Outcome::Done)
 }

@@ -30,9 +30,6 @@ fn seal_in_words(seal: wire::SealState) -> Option<&'static str> {
 pub enum ClusterCommand {
     /// Show the cluster's nodes, partitions, meta group leader and quorum
     Status(WatchedTarget),
-    /// List the nodes
-    #[command(hide = true)]
-    Members(WatchedTarget),
     /// Run health checks and suggest fixes
     ///
     /// Exits with 0 if the cluster is healthy, 10 if it has problems, or 4 if no node responds.
@@ -87,9 +84,6 @@ pub(super) async fn execute(
 ) -> Result<Outcome, Failure> {
     match command {
         ClusterCommand::Status(watched) => watch(watched, status, session).await,
-        ClusterCommand::Members(watched) => {
-            show(watched, tables::members, json::members, session).await
-        }
         ClusterCommand::Health(watched) => health(watched, session).await,
         ClusterCommand::Wait(args) => wait(args, session).await,
         ClusterCommand::Seal { wait, target } => seal::seal(wait, &target, session).await,

@@ -20,7 +20,7 @@ pub(super) fn status(cluster: &wire::Cluster) -> Value {
     })
 }
 
-/// `longhaul cluster members` and `longhaul node list`: all nodes, including those that have left the cluster.
+/// `longhaul node list`: all nodes, including those that have left the cluster.
 pub(super) fn members(cluster: &wire::Cluster) -> Value {
     cluster.nodes.iter().map(node).collect()
 }

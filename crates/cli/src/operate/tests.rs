@@ -164,12 +164,8 @@ fn nodes_and_partitions_fit_80_columns_with_whole_names() {
 }
 
 #[tokio::test]
-async fn members_and_partitions_are_listed() {
+async fn partitions_are_listed() {
     let cluster = cluster();
-    check(
-        "members",
-        &against(&cluster, &["cluster", "members"]).await.results,
-    );
     check(
         "partitions",
         &against(&cluster, &["partition", "list"]).await.results,
@@ -472,7 +468,7 @@ async fn a_cluster_is_waited_for_until_it_is_healthy() {
     let ended = against(&cluster, &words).await;
     assert_eq!(ended.code(), 0);
     assert!(ended.results.contains("12 % left"), "{}", ended.results);
-    // The server decides. Only for one of an earlier release does the CLI look at the kind.
+    // The server decides. Only for one of release 0.5 does the CLI look at the kind.
     for (kind, affects_availability, code) in [
         ("schedule-overdue", None, 0),
         ("of-a-later-release", Some(false), 0),

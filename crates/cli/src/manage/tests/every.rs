@@ -227,17 +227,12 @@ async fn changing_commands_send_the_right_requests() {
         ),
         (
             "entity signal e add --input 1",
-            instance.clone(),
+            instance,
             format!("{in_hub}/entities/e/signal {{\"operation\":\"add\",\"inputText\":\"1\"}}"),
         ),
         (
-            "entity clean",
-            json!({ "removed": 0, "released": 0 }),
-            format!("{in_hub}/entities/clean {{}}"),
-        ),
-        (
             "schedule pause nightly",
-            instance,
+            json!({ "instanceId": "a", "outcome": "queued" }),
             format!("{in_hub}/schedules/nightly/pause?wait=5 {{}}"),
         ),
         (
