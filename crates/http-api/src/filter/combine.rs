@@ -1,5 +1,5 @@
-//! Adds terms and their negations to a filter. Where an index or an older node can test a term, it goes into the field
-//! that these read, and otherwise into the conditions.
+//! Adds terms and their negations to a filter. Where an index can test a term, it goes into the field
+//! that it reads, and otherwise into the conditions.
 
 use longhaul_engine::attention;
 use longhaul_engine::query::Span;

@@ -14,7 +14,6 @@ mod exclusions;
 mod literals;
 mod payloads;
 mod quotes;
-mod stored;
 mod terms;
 mod times;
 mod typed;
@@ -72,7 +71,7 @@ impl From<BadFilter> for Refusal {
 
 impl Filter {
     /// Parses the filter of a batch job, which is in the plain syntax. It makes none of the checks of [`Filter::parse`],
-    /// because a job of an earlier release must continue with the instances that its plan has shown.
+    /// because a stored job must continue with the instances that its plan has shown.
     ///
     /// # Errors
     /// A [`BadFilter`] that names the invalid term.

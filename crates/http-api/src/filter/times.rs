@@ -75,7 +75,7 @@ pub(super) fn duration(
     operator: Operator,
     clock: &Clock,
 ) -> Result<Parsed, BadFilter> {
-    // The stored filter of a job of an earlier release may have an ambiguous form, such as `5M`, which it read in this way.
+    // A stored batch job may have an ambiguous form, such as `5M`, which must keep its meaning. `typed` rejects it in requests.
     let duration = duration::parse(&word.value)
         .or_else(|_| humantime::parse_duration(&word.value))
         .map_err(|_| bad(word, "this is not a valid duration", DURATION_HINT))?;
@@ -127,14 +127,6 @@ fn moment(value: &str, clock: &Clock) -> Option<Moment> {
     day(value, clock)
         .map(|(from, to)| Moment::Day(from, to))
         .or_else(point)
-}
-
-/// Parses a time that is relative to now, or that has a day and a time of day.
-pub(super) fn point(value: &str, clock: &Clock) -> Option<Time> {
-    match moment(value, clock)? {
-        Moment::Point(time) => Some(time),
-        Moment::Day(..) => None,
-    }
 }
 
 /// Parses a day, and returns its beginning and its end.

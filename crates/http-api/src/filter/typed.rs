@@ -6,7 +6,7 @@
 //! | cannot be meant as the plain syntax reads it | is refused | `error:a OR error:b`, `status: failed` |
 //! | may be meant so | keeps that meaning in a search, with a warning; is refused in a batch job | `input:red,green` |
 //!
-//! The `text` of each resulting term is in the plain syntax, which no earlier release misreads.
+//! The `text` of each resulting term is in the plain syntax, which batch jobs store.
 
 use longhaul_http_types::Field;
 use longhaul_types::{duration, excerpt};

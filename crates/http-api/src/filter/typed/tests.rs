@@ -125,43 +125,25 @@ fn no_field_takes_a_pattern_or_a_list_in_other_quotes_for_a_value_without_a_word
 }
 
 #[test]
-fn jobs_store_times_and_durations_in_the_spellings_of_release_0_3() {
-    for (typed, expected) in [
-        ("created>-1h30m", "created>2026-12-18T10:30:00.000Z"),
-        (
-            "-ended<=-2days name:A",
-            "-ended<2026-12-16T12:00:00.000Z name:A",
-        ),
-        ("ended>-2H", "ended>2026-12-18T10:00:00.000Z"),
-        ("ended>-500ms", "ended>2026-12-18T11:59:59.500Z"),
-        ("ended>-1ns", "ended>2026-12-18T11:59:59.999999999Z"),
-        (
-            "ended>2026-12-01 10:00:00 UTC",
-            "ended>2026-12-01T10:00:00.000Z",
-        ),
-        ("ended>2026-12-01T9:14Z", "ended>2026-12-01T09:14:00.000Z"),
-        (
-            "ended>2026-12-01T10:00:00,5",
-            "ended>2026-12-01T09:00:00.500Z",
-        ),
-        ("ended>9:30:15,5", "ended>9:30:15.5"),
-        (
-            "duration>2H -duration>'1 Day 5 Min'",
-            "duration>2h -duration>1day5m",
-        ),
-    ] {
-        let filter = parse(typed);
-        assert_eq!(filter.stored(&clock()).as_deref(), Ok(expected));
-        let stored = Filter::parse_stored(expected, &clock()).expect(expected);
-        assert_eq!(selection(&stored), selection(&filter), "{typed}");
-    }
-    let oldest = parse("created>-5000y").stored(&clock());
-    assert_eq!(oldest.as_deref(), Ok("created>1970-01-01T00:00:00.000Z"));
-    for text in [
+fn stored_times_and_durations_select_what_was_typed() {
+    for typed in [
+        "created>-1h30m",
+        "-ended<=-2days name:A",
+        "ended>-2H",
+        "ended>-500ms",
+        "ended>-1ns",
+        "created>-5000y",
+        "ended>2026-12-01 10:00:00 UTC",
+        "ended>2026-12-01T9:14Z",
+        "ended>2026-12-01T10:00:00,5",
+        "ended>9:30:15,5",
+        "duration>2H -duration>'1 Day 5 Min'",
         "created>=-90m ended:yesterday ended>8:00 duration>1h30m input:-2days",
         r#"created>2026-12-01T9:14 created<"2026-12-02 10:00:00+01:00""#,
     ] {
-        assert_eq!(parse(text).stored(&clock()).as_deref(), Ok(text));
+        let filter = parse(typed);
+        let stored = Filter::parse_stored(&filter.text(), &clock()).expect(typed);
+        assert_eq!(selection(&stored), selection(&filter), "{typed}");
     }
 }
 
@@ -364,7 +346,7 @@ fn filters_have_limits_and_refusals_are_short() {
 }
 
 #[test]
-fn the_filters_of_jobs_of_earlier_releases_select_what_they_did() {
+fn the_filters_of_stored_jobs_select_what_they_did() {
     let stored = |text: &str| {
         Filter::parse_stored(text, &clock())
             .expect(text)
