@@ -122,13 +122,13 @@ def test_a_promotion_without_the_bucket_tells_the_old_site_and_other_standbys_la
 
 
 def test_a_restarted_standby_adopts_the_format_of_its_upgraded_cluster(rig: Rig):
-    old = rig.backed_up("east", settings={"node.compatible_with": "0.4"})
+    old = rig.backed_up("east", settings={"node.compatible_with": "0.5"})
     new = rig.standby("west", rig.bucket)
     store, checkpoint = new.data / "standby/state", new.data / "standby/checkpoint.json"
     old.stop()
     del old.environment["LONGHAUL_NODE__COMPATIBLE_WITH"]
     old.start()
-    until(lambda: json.loads((old.data / "identity.json").read_text())["format"] >= 5, "the end of the upgrade")
+    until(lambda: json.loads((old.data / "identity.json").read_text())["format"] == 6, "the end of the upgrade")
     upgraded_at = mark()
     until(lambda: json.loads(checkpoint.read_text())["replayed"] > upgraded_at * 1000, "a checkpoint after the upgrade")
     new.kill()
@@ -144,6 +144,7 @@ def test_a_restarted_standby_adopts_the_format_of_its_upgraded_cluster(rig: Rig)
     new.standby("promote")
     new.wait_healthy()
     assert rig.hub(new).state("large").input.value == document
+    assert json.loads((new.data / "identity.json").read_text())["format"] == 6
 
 
 def test_only_an_owner_seals_and_unseals(rig: Rig):

@@ -3,7 +3,7 @@
 # Arguments go to pytest, e.g. `-k setting`.
 #
 # LONGHAUL_BIN names the binary (default: this checkout's release build, else its CI build).
-# LONGHAUL_RELEASED_BUILD names archives of earlier releases, for the tests of upgrades; see tests/releases/README.md.
+# LONGHAUL_RELEASED_BUILD names the archive of the previous release, for the tests of upgrades; see tests/releases/README.md.
 # LONGHAUL_KUBERNETES is the directory of a cluster that `cluster.sh up` has started. It is used and left running.
 # The last line printed is "N passed, M failed", or "0 passed, 0 failed, 1 skipped" if Kubernetes cannot run here.
 set -euo pipefail
@@ -46,15 +46,11 @@ image() { # BINARY [OPTION...]
     ./cluster.sh load "$scratch/image.tar"
 }
 image "$LONGHAUL_BIN"
-# Each earlier release that has a chart gets the image that this chart names.
-IFS=: read -ra archives <<<"${LONGHAUL_RELEASED_BUILD:-}"
-for archive in "${archives[@]}"; do
-    released="$(mktemp -d -p "$scratch")"
-    tar --extract --file "$archive" --directory "$released"
-    # The archive may contain the RocksDB library that the build is linked with.
-    version="$(LD_LIBRARY_PATH="$released" "$released/longhaul" --version | cut -d' ' -f2)"
-    [ ! -e "released/longhaul-$version.tgz" ] || image "$released/longhaul" --name "longhaul:$version"
-done
+# The previous release gets the image that its chart names.
+if [ -n "${LONGHAUL_RELEASED_BUILD:-}" ]; then
+    tar --extract --file "$LONGHAUL_RELEASED_BUILD" --directory "$scratch" longhaul
+    image "$scratch/longhaul" --name "longhaul:$("$scratch/longhaul" --version | cut -d' ' -f2)"
+fi
 # In the background, because a signal would otherwise wait for the end of the tests.
 # Each file has a process of its own, because the tests mostly wait.
 ./cluster.sh run "$python" -m pytest -c ../sdk/python/pytest.ini -p conftest -p namespaces \

@@ -6,6 +6,7 @@ The machines exist only as objects, so their pods are placed and never run.
 from __future__ import annotations
 
 import json
+import tarfile
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -92,10 +93,20 @@ def test_hard_needs_no_zones_and_never_shares_a_machine(pool: Pool) -> None:
     assert sorted(pool.placed(3).values()) == [1, 1, 1]
 
 
+def chart_that_shares_machines(directory: Path) -> Path:
+    """Returns the previous release's chart, as it renders an installation that has kept the older meaning of `hard`."""
+    with tarfile.open(RELEASED_CHARTS[min(RELEASED_CHARTS)]) as archive:
+        archive.extractall(directory, filter="tar")
+    template, condition = directory / "longhaul/templates/_spread.tpl", 'include "longhaul.sharesMachines" .'
+    assert condition in template.read_text()
+    template.write_text(template.read_text().replace(condition, "true"))
+    return directory / "longhaul"
+
+
 @pytest.mark.parametrize("machines", [2, 3])
-def test_an_upgrade_requires_a_machine_for_each_node_only_if_each_has_one(pool: Pool, machines: int) -> None:
+def test_an_upgrade_requires_a_machine_for_each_node_only_if_each_has_one(pool: Pool, machines: int, tmp_path: Path) -> None:
     pool.add_machines(*["a"] * machines)
-    pool.install(RELEASED_CHARTS["0.2.0"], spread="hard")
+    pool.install(chart_that_shares_machines(tmp_path), spread="hard")
     before = pool.placed(3)
     notes = run("helm", "upgrade", pool.name, str(CHART), "--reuse-values", "--no-hooks")
     assert ("Some nodes share a machine" in notes) == (machines == 2)

@@ -65,7 +65,7 @@ usage: cargo xtask <command>
   soak [PHASE...]     the long runs, for hours: thousands of seeds, all faults, fuzzing, benchmarks
   check msrv          compile with the oldest supported Rust, which rustup installs
   check dockerfile    build the image with Docker, and run the README's program with it
-  released-builds     build the earlier releases unless they are cached, and print the paths of their archives
+  released-builds     build the previous release unless it is cached, and print the path of its archive
   generate            rewrite the generated pages and files
   tidy                only the checks on structure, style and links
   chaos FAULT... | all | short [--rounds N] [--minutes N] [--nodes N] [--sdk NAME] [--bin PATH] [--debug]

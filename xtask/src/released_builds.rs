@@ -1,6 +1,6 @@
-//! `cargo xtask released-builds`: provides the servers of earlier releases, for the tests of upgrades and mixed clusters.
+//! `cargo xtask released-builds`: provides the server of the previous release, for the tests of upgrades and rollbacks.
 //!
-//! Each is an archive `longhaul-COMMIT.tar.xz` with the program `longhaul`, from the first of these sources that has it:
+//! It is an archive `longhaul-COMMIT.tar.xz` with the program `longhaul`, from the first of these sources that has it:
 //!
 //! ```text
 //! the directory in LONGHAUL_RELEASES ─► the cache ─► a build of the commit, which is then cached
@@ -21,34 +21,10 @@ use crate::{
     cache, setup,
 };
 
-/// All releases, the newest first.
-const RELEASES: &[Release] = &[
-    Release {
-        version: "0.5.0",
-        commit: "dd2dedfb",
-        rocksdb: RocksDb::BuiltByCargo,
-    },
-    Release {
-        version: "0.4.0",
-        commit: "53d1c635",
-        rocksdb: RocksDb::BuiltByCargo,
-    },
-    Release {
-        version: "0.3.0",
-        commit: "d1ca76b6",
-        rocksdb: RocksDb::BuiltByCargo,
-    },
-    Release {
-        version: "0.2.0",
-        commit: "bc21d27f",
-        rocksdb: RocksDb::BuiltByCargo,
-    },
-    Release {
-        version: "0.1.0",
-        commit: "91804ea",
-        rocksdb: RocksDb::ProvidedByXtask,
-    },
-];
+const PREVIOUS: Release = Release {
+    version: "0.5.0",
+    commit: "dd2dedfb",
+};
 
 /// Settings of the build. It has no assertions, as the release had none, and only the optimisation that the time limits
 /// of the tests need.
@@ -60,27 +36,16 @@ const SETTINGS: [(&str, &str); 8] = [
     ("CARGO_PROFILE_RELEASE_SPLIT_DEBUGINFO", "off"),
     ("CARGO_PROFILE_RELEASE_STRIP", "symbols"),
     ("CARGO_INCREMENTAL", "0"),
-    // Replaces the flags of each release, so that all share the compiled libraries. Also keeps the lints of newer compilers
-    // from refusing old code.
+    // Keeps the lints of newer compilers from rejecting old code.
     ("CARGO_ENCODED_RUSTFLAGS", "--cap-lints=warn"),
 ];
 
 const PROGRAM: &str = "longhaul";
-const SHARED_ROCKSDB: &str = "librocksdb.so";
 
-/// A released version, and how to build it.
+/// A released version.
 struct Release {
     version: &'static str,
     commit: &'static str,
-    rocksdb: RocksDb,
-}
-
-/// The source of the RocksDB that a release links.
-enum RocksDb {
-    /// Its build script compiles the library, or takes it from the cache.
-    BuiltByCargo,
-    /// Its own `cargo xtask env` downloads a shared library or compiles a static one, and prints the directory.
-    ProvidedByXtask,
 }
 
 /// The places in which archives are found and built.
@@ -92,21 +57,20 @@ struct Store {
     cargo: OsString,
 }
 
-/// Builds the missing archives, and prints the value for `LONGHAUL_RELEASED_BUILD` as the last line.
+/// Builds the archive if it is missing, and prints the value for `LONGHAUL_RELEASED_BUILD` as the last line.
 pub(crate) fn run(root: &Path) -> Result<()> {
     let store = Store::of_checkout(root)?;
-    if !store.missing(RELEASES).is_empty() {
+    if !store.archive(&PREVIOUS).is_file() {
         setup::prepare()?;
-        store.build_missing(RELEASES)?;
+        store.build_if_missing(&PREVIOUS)?;
     }
-    println!("{}", env::join_paths(archives(root)?)?.display());
+    println!("{}", store.archive(&PREVIOUS).display());
     Ok(())
 }
 
-/// Returns the paths at which [`run`] provides the archives, the newest first. Builds nothing.
-pub(crate) fn archives(root: &Path) -> Result<Vec<PathBuf>> {
-    let store = Store::of_checkout(root)?;
-    Ok(RELEASES.iter().map(|it| store.archive(it)).collect())
+/// Returns the path at which [`run`] provides the archive. Builds nothing.
+pub(crate) fn archive(root: &Path) -> Result<PathBuf> {
+    Ok(Store::of_checkout(root)?.archive(&PREVIOUS))
 }
 
 impl Store {
@@ -127,34 +91,23 @@ impl Store {
         given.unwrap_or_else(|| self.cache.join(name))
     }
 
-    fn missing<'a>(&self, releases: &'a [Release]) -> Vec<&'a Release> {
-        let missing = releases.iter().filter(|it| !self.archive(it).is_file());
-        missing.collect()
-    }
-
-    /// Builds all in one target directory. It is deleted afterwards, and kept after a failure, for the next attempt.
-    fn build_missing(&self, releases: &[Release]) -> Result<()> {
-        let work = self.cache.join("work");
+    /// Builds in a directory that is deleted afterwards, and kept after a failure, for the next attempt.
+    fn build_if_missing(&self, release: &Release) -> Result<()> {
         let _lock = cache::claim(&self.cache)?;
-        let missing = self.missing(releases);
-        for release in &missing {
-            self.require_commit(release)?;
+        if self.archive(release).is_file() {
+            return Ok(());
         }
-        for release in missing {
-            let Release {
-                version, commit, ..
-            } = release;
-            eprintln!("building release {version} from commit {commit}, once for this machine");
-            self.build(release, &work)
-                .with_context(|| format!("cannot build release {version}"))?;
-        }
+        self.require_commit(release)?;
+        let Release { version, commit } = release;
+        eprintln!("building release {version} from commit {commit}, once for this machine");
+        let work = self.cache.join("work");
+        self.build(release, &work)
+            .with_context(|| format!("cannot build release {version}"))?;
         remove_dir(&work)
     }
 
     fn require_commit(&self, release: &Release) -> Result<()> {
-        let Release {
-            version, commit, ..
-        } = release;
+        let Release { version, commit } = release;
         let mut git = self.git(&["cat-file", "-e", &format!("{commit}^{{commit}}")]);
         let found = git.stderr(Stdio::null()).status();
         ensure!(
@@ -168,15 +121,18 @@ impl Store {
     fn build(&self, release: &Release, work: &Path) -> Result<()> {
         let (sources, target) = (work.join("sources"), work.join("target"));
         self.extract(release, &sources)?;
-        let build = BuildEnv::with_target(&sources, target.clone());
-        let cargo = |args: &[&str]| {
-            let mut cargo = build.command(&self.cargo);
-            cargo.args(args).envs(SETTINGS);
-            cargo.env("LONGHAUL_COMMIT", release.commit);
-            cargo
-        };
-        let mut compile = cargo(&["build", "--locked", "--release"]);
-        compile.args(["--package", SERVER_PACKAGE]);
+        let mut compile = BuildEnv::with_target(&sources, target.clone()).command(&self.cargo);
+        compile.args([
+            "build",
+            "--locked",
+            "--release",
+            "--package",
+            SERVER_PACKAGE,
+        ]);
+        compile
+            .envs(SETTINGS)
+            .env("LONGHAUL_COMMIT", release.commit);
+        output(&mut compile)?;
 
         let partial = work.join("partial.tar.xz");
         let mut pack = Command::new("tar");
@@ -184,17 +140,6 @@ impl Store {
         pack.args(["--create", "--xz", "--file"]).arg(&partial);
         pack.arg("--directory").arg(target.join("release"));
         pack.arg(PROGRAM);
-
-        if let RocksDb::ProvidedByXtask = release.rocksdb {
-            let dir = rocksdb_dir(&output(&mut cargo(&["xtask", "env"]))?)?;
-            compile.env("ROCKSDB_LIB_DIR", &dir);
-            if dir.join(SHARED_ROCKSDB).is_file() {
-                pack.arg("--directory").arg(&dir).arg(SHARED_ROCKSDB);
-            } else {
-                compile.env("ROCKSDB_STATIC", "1");
-            }
-        }
-        output(&mut compile)?;
         output(&mut pack)?;
         fs::rename(&partial, self.archive(release)).context("cannot move the archive")
     }
@@ -206,8 +151,8 @@ impl Store {
         let archive = sources.with_extension("tar");
         let mut git = self.git(&["archive", release.commit, "--output"]);
         output(git.arg(&archive))?;
-        // With the time of their commit, the files would be older than the build of the release before, and cargo would
-        // take its output for theirs.
+        // With the time of their commit, the files would be older than a failed build of another commit, and cargo
+        // would take its output for theirs.
         let mut tar = Command::new("tar");
         tar.args(["--extract", "--touch", "--file"]).arg(&archive);
         output(tar.arg("--directory").arg(sources))?;
@@ -219,12 +164,6 @@ impl Store {
         git.current_dir(&self.repository).args(args);
         git
     }
-}
-
-/// Returns the directory that the shell commands of `cargo xtask env` export.
-fn rocksdb_dir(exports: &str) -> Result<PathBuf> {
-    let script = format!("{exports}\nprintf %s \"$ROCKSDB_LIB_DIR\"");
-    Ok(output(Command::new("sh").args(["-euc", &script]))?.into())
 }
 
 /// Runs a command, and returns its standard output.

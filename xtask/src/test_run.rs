@@ -187,7 +187,7 @@ impl Run {
 
     /// Returns the command that runs a script of this repository with the server.
     fn script(&self, command: &[&str]) -> Result<Command> {
-        let released = env::join_paths(released_builds::archives(&self.root)?)?;
+        let released = released_builds::archive(&self.root)?;
         let mut bash = self.checkout.command("bash");
         bash.args(command)
             .env("LONGHAUL_BIN", &self.server)

@@ -19,7 +19,7 @@ use super::cluster_source::Cluster;
 use super::nodes::Nodes;
 use super::work;
 
-/// How often a node that cannot report new work by itself is asked for its work: it is down, or runs an earlier release.
+/// How often a node that does not respond is asked again.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often, and after which pause, the nodes are asked again while two of them list the same partition.
@@ -94,17 +94,8 @@ impl ClusterWork {
 
     async fn arrival_on(&self, node: NodeId, hub: HubId, selected: &WorkSelector) {
         let wait = Question::AwaitWork(work::await_request(hub, selected));
-        let look = Question::Work(wire::GetWorkRequest { hub_id: hub.0 });
-        loop {
-            if self.nodes.ask(node, wait.clone()).await.is_ok() {
-                return;
-            }
+        while self.nodes.ask(node, wait.clone()).await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if let Ok(Answer::Work(work)) = self.nodes.ask(node, look.clone()).await
-                && work::has_waiting(&work, selected)
-            {
-                return;
-            }
         }
     }
 }

@@ -17,8 +17,8 @@ use longhaul_cluster::catalog::{Catalog, Member, MemberState, Split};
 use longhaul_cluster::controller::{Contact, Observed, Obstacle, obstacle};
 use longhaul_cluster::meta::MetaStatus;
 use longhaul_replication::NodeId;
+use longhaul_types::PartitionId;
 use longhaul_types::limits::PARTITIONS_MAX;
-use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
 
 /// The time that a new member has to answer its first ping.
 const FIRST_CONTACT: Duration = Duration::from_secs(5);
@@ -235,7 +235,6 @@ impl Cluster<'_> {
         };
         let reason = match obstacle(self.catalog, &observed, id).filter(|it| *it != Obstacle::OtherSplit(id)) {
             None => return Ok(self.catalog.next_split(id)),
-            Some(Obstacle::Upgrade) => NeedsUpgrade(Feature::Splits).to_string(),
             Some(Obstacle::OtherSplit(other)) => format!("partition {other} is being split; wait until \
                                                           `longhaul partition list` shows that the split has finished"),
             Some(Obstacle::Limit) => format!("a cluster has at most {PARTITIONS_MAX} partitions, each with at least 1/65536 of the instances"),

@@ -1,6 +1,5 @@
 //! The numbers of task queues: those of this node, merged from all nodes, and the findings about them.
 
-mod compatibility;
 mod holders;
 
 use std::time::Duration;
@@ -152,7 +151,6 @@ pub(super) fn findings(catalog: &Catalog, work: &wire::Work, now_ms: u64) -> Vec
         let found = found
             .chain(holders::findings(hub, work, now_ms))
             .chain(long_pauses(hub, now_ms))
-            .chain(compatibility::findings(hub, work))
             .chain(unknown_queue(hub, work));
         found.map(|finding| wire::Finding {
             hub: hub.name.to_string(),
@@ -295,7 +293,7 @@ fn unknown_queue(hub: &Hub, work: &wire::Work) -> Option<wire::Finding> {
 mod tests {
     use longhaul_cluster::catalog::{ClusterSpec, Command};
     use longhaul_limiter::{Change, Definition, Limits};
-    use longhaul_types::{HubName, PartitionCount, WorkKind};
+    use longhaul_types::{HubName, PartitionCount};
 
     use super::*;
 
@@ -464,70 +462,6 @@ mod tests {
                 assert_eq!(found[0].severity(), severity);
                 assert!(found[0].what.contains(text), "{found:?}");
             }
-        }
-    }
-
-    #[test]
-    fn settings_whose_meaning_changed_get_a_note() {
-        for (kind, tenant, limit, per_second, expected) in [
-            (WorkKind::Entity, "acme", "", 1.0, None),
-            (WorkKind::Entity, "acme", "concurrency", 1.0, None),
-            (WorkKind::Activity, "acme", "rate", 5.0, None),
-            (
-                WorkKind::Entity,
-                "acme",
-                "rate",
-                0.0,
-                Some("entity-rate-limit"),
-            ),
-            (WorkKind::Entity, "acme", "", 5.0, Some("entity-rate-limit")),
-            (
-                WorkKind::Entity,
-                "@agent@acme",
-                "",
-                0.0,
-                Some("legacy-tenant-name"),
-            ),
-        ] {
-            let mut definition = Definition {
-                tenant: "id-prefix::".parse().ok(),
-                ..Definition::default()
-            };
-            definition.limits.rate = "5/s".parse().ok();
-            definition.names[kind as usize].push("agent".to_owned());
-            definition
-                .tenants
-                .entry(tenant.to_owned())
-                .or_default()
-                .weight = Some(2);
-            let mut catalog = catalog(None);
-            catalog.apply(Command::ChangeQueues {
-                hub: HubName::parse("orders").expect("valid"),
-                base: None,
-                change: Change {
-                    queues: [("payments".into(), Some(definition))].into(),
-                    pause: None,
-                },
-            });
-            let mut limiter = limiter(true, &[]);
-            limiter.queues.get_mut("payments").expect("listed").held_by = vec![limit.to_owned(); 3];
-            let queue = wire::QueueWork {
-                hub_id: 1,
-                name: "payments".to_owned(),
-                per_second,
-                ..Default::default()
-            };
-            let work = wire::Work {
-                queues: vec![queue],
-                limiters: vec![limiter],
-                ..wire::Work::default()
-            };
-            let found = findings(&catalog, &work, NOW_MS);
-            assert_eq!(
-                Vec::from_iter(found.iter().map(|it| &*it.kind)),
-                Vec::from_iter(expected)
-            );
-            assert!(found.iter().all(|it| it.severity() == Severity::Note));
         }
     }
 

@@ -126,16 +126,6 @@ pub(super) fn awaited(request: wire::AwaitWorkRequest) -> (HubId, WorkSelector) 
     )
 }
 
-/// Returns whether selected work waits for a worker.
-pub(super) fn has_waiting(work: &wire::Work, selected: &WorkSelector) -> bool {
-    let mut waiting = work.waiting.iter().filter(|row| row.queued > 0);
-    waiting.any(|row| {
-        let mut kinds = WorkKind::ALL.into_iter();
-        let kind = kinds.find(|kind| *kind as u32 == row.kind);
-        kind.is_some_and(|kind| selected.selects(kind, &row.name, row.version.as_deref()))
-    })
-}
-
 fn add(known: &mut wire::WaitingWork, more: wire::WaitingWork) {
     known.queued += more.queued;
     known.out += more.out;
@@ -294,26 +284,6 @@ mod tests {
                 assert_eq!(awaited(request), (HubId(7), selected));
             }
         }
-    }
-
-    #[test]
-    fn only_queued_work_of_the_selection_waits() {
-        let all = WorkSelector::default();
-        let named = WorkSelector {
-            name: Some("b".to_owned()),
-            ..WorkSelector::default()
-        };
-        let work = |rows| wire::Work {
-            waiting: rows,
-            ..wire::Work::default()
-        };
-        assert!(!has_waiting(&work(vec![row("A", 0, 0)]), &all));
-        assert!(has_waiting(&work(vec![row("A", 1, 5)]), &all));
-        assert!(!has_waiting(&work(vec![row("A", 1, 5)]), &named));
-        assert!(has_waiting(
-            &work(vec![row("A", 1, 5), row("B", 1, 5)]),
-            &named
-        ));
     }
 
     #[test]

@@ -217,7 +217,7 @@ pub(super) fn failing(
 ) -> Vec<wire::Finding> {
     let often = failing
         .iter()
-        .filter(|work| work.count >= FAILURES_MIN && 2 * work.count > work.runs && work.runs > 0);
+        .filter(|work| work.count >= FAILURES_MIN && 2 * work.count > work.runs);
     let found = often.filter_map(|work| {
         let hub_name = names.get(&work.hub_id)?;
         let (hub, name) = (Phrase::name(hub_name), Phrase::name(&work.name));

@@ -61,8 +61,7 @@ pub struct Catalog {
     /// The retention settings of the nodes; see [`Self::retention_rules`].
     pub retention: RecordedRetention,
     /// The version of the protocol between nodes that all members have been seen to speak; see [`Self::level`]. It never
-    /// falls, so features that need it stay usable while a node is down. It is 0 until all members run release 0.3 or a later one,
-    /// because earlier releases cannot read a catalog in which it is set.
+    /// falls, so features that need it stay usable while a node is down. A new catalog has 0, and the first leader raises it.
     pub protocol: u32,
 }
 
@@ -134,16 +133,16 @@ pub enum Command {
     EndSessions(u64),
     /// Records that all members speak this version of the protocol.
     RaiseProtocol(u32),
-    /// Locks a principal out, lets it in again, or ends one of its sessions. Needs version 6 in [`Catalog::protocol`].
+    /// Locks a principal out, lets it in again, or ends one of its sessions.
     Revoke(Revoke),
     /// Accepts the access tokens of the cluster that this one is a copy of. Needs [`Feature::PortableTokens`].
     AddPredecessor(Predecessor),
-    /// Changes a setting of a task hub. Needs version 6 in [`Catalog::protocol`].
+    /// Changes a setting of a task hub.
     SetHub(HubName, HubSetting),
     /// Records the retention settings of a node, or without a node those of the cluster that this one is a copy of. Needs
     /// [`Feature::ReplicatedRetention`].
     SetRetention(Option<NodeId>, RetentionRules),
-    /// Changes the task queues of a task hub. Needs version 6 in [`Catalog::protocol`].
+    /// Changes the task queues of a task hub.
     ChangeQueues {
         /// The task hub.
         hub: HubName,
@@ -152,7 +151,7 @@ pub enum Command {
         /// The change.
         change: Change,
     },
-    /// Begins a split. This command and the three below need version 6 in [`Catalog::protocol`].
+    /// Begins a split.
     BeginSplit(Split),
     /// Ends a split, because the child has a leader.
     EndSplit(Split),
@@ -254,14 +253,10 @@ impl Catalog {
         FeatureLevel::of_protocol(self.protocol)
     }
 
-    /// Returns whether a member may have a controller that moves all replicas to their places on the hash ring.
-    pub(crate) fn places_on_ring(&self) -> bool {
-        !self.level().has(Feature::IncrementalPlacement)
-    }
-
-    /// Returns how many of [`Plan::next_moves`] all members accept.
-    pub(crate) fn move_choices(&self) -> usize {
-        if self.places_on_ring() { 1 } else { usize::MAX }
+    /// Returns whether commands follow the rules of releases 0.1 and 0.2, which rejected splits, and all moves but the first of
+    /// [`Plan::next_moves`]. Only the replay of their logs needs this.
+    fn has_legacy_placement(&self) -> bool {
+        self.level() < FeatureLevel::V0_3
     }
 
     /// Creates the catalog of a cluster without members.
@@ -312,7 +307,12 @@ impl Catalog {
                 Ok(Reply::Done)
             }
             Command::Move { partition, change } => {
-                let (choices, may_move) = (self.move_choices(), !self.is_in_split(partition));
+                let choices = if self.has_legacy_placement() {
+                    1
+                } else {
+                    usize::MAX
+                };
+                let may_move = !self.is_in_split(partition);
                 self.change_plan(partition, |plan| may_move && plan.begin(change, choices))
             }
             Command::Lead { partition, node } => {
@@ -380,7 +380,6 @@ impl Catalog {
     /// Sign-outs are left out, because sessions are valid only in the cluster that has issued them.
     #[must_use]
     pub fn keys_and_settings(&self) -> Vec<Command> {
-        let protocol = (self.protocol > 0).then_some(Command::RaiseProtocol(self.protocol));
         let signer = self.level().has(Feature::PortableTokens).then(|| {
             Command::AddPredecessor(TokenSigner::new(&self.spec.token_key).as_predecessor())
         });
@@ -388,8 +387,7 @@ impl Catalog {
             let changes = hub.settings.changes();
             changes.map(|setting| Command::SetHub(hub.name.clone(), setting))
         });
-        let commands = protocol
-            .into_iter()
+        let commands = std::iter::once(Command::RaiseProtocol(self.protocol))
             .chain(self.keys.commands())
             .chain(signer);
         let queues = self.hubs.list().filter(|hub| !hub.queues.is_empty());

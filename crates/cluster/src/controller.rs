@@ -236,8 +236,6 @@ impl Pass<'_> {
             && !self.catalog.plans.iter().any(waits_for_room)
         {
             return None;
-        } else if self.catalog.places_on_ring() {
-            Placement::new(spec.partitions, replicas, &candidates)
         } else {
             from(&Vec::from_iter(
                 self.plans().map(|(id, plan)| self.present(id, plan)),
@@ -366,7 +364,6 @@ impl Pass<'_> {
                 .len()
         };
         let mut moves = plan.next_moves();
-        moves.truncate(self.catalog.move_choices());
         let most = moves.iter().map(zones).max();
         moves.retain(|change| Some(zones(change)) == most);
         moves.sort_by_key(|change| change.remove.is_some_and(|node| self.is_usable(node)));

@@ -48,7 +48,7 @@ use crate::catalog::{Catalog, ClusterSpec, Command, Join, Reply};
 use crate::controller::{self, Contact};
 use crate::durable_file::DurableFile;
 
-pub use machine::{Version, read_stopped};
+pub use machine::{Version, read_checkpoint, read_stopped};
 
 /// Id of the meta group.
 pub const GROUP: GroupId = GroupId(0);

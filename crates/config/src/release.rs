@@ -8,16 +8,17 @@ use super::value::{Value, quoted};
 const CURRENT: &str = "current";
 
 impl Value for Release {
-    const EXPECTED: &'static str = "current, 0.5, 0.4, 0.3, 0.2 or 0.1";
+    const EXPECTED: &'static str =
+        "current or 0.5 (only the previous release can share a cluster with this one)";
 
-    /// Takes full versions too, as `0.1.3`.
+    /// Takes full versions too, as `0.5.3`.
     fn from_text(text: &str) -> Option<Self> {
         let without_patch = text
             .rsplit_once('.')
             .filter(|(minor, patch)| minor.contains('.') && patch.parse::<u32>().is_ok());
         match without_patch.map_or(text, |(minor, _)| minor) {
             CURRENT => Some(Self::Current),
-            name => Self::EARLIER.into_iter().find(|it| it.to_string() == name),
+            name => Some(Self::V0_5).filter(|it| it.to_string() == name),
         }
     }
 
@@ -37,17 +38,12 @@ mod tests {
     fn releases_are_read_with_and_without_their_last_number() {
         for (text, release) in [
             ("current", Some(Release::Current)),
-            ("0.1", Some(Release::V0_1)),
-            ("0.1.0", Some(Release::V0_1)),
-            ("0.2", Some(Release::V0_2)),
-            ("0.2.1", Some(Release::V0_2)),
-            ("0.3", Some(Release::V0_3)),
-            ("0.3.0", Some(Release::V0_3)),
-            ("0.4", Some(Release::V0_4)),
             ("0.5", Some(Release::V0_5)),
-            ("0.1.", None),
-            ("0.1.x", None),
-            ("0.10", None),
+            ("0.5.0", Some(Release::V0_5)),
+            ("0.4", None),
+            ("0.5.", None),
+            ("0.5.x", None),
+            ("0.50", None),
             (env!("CARGO_PKG_VERSION"), None),
             ("", None),
         ] {
@@ -56,11 +52,9 @@ mod tests {
     }
 
     #[test]
-    fn each_earlier_release_is_written_and_offered_by_its_number() {
-        for release in Release::EARLIER {
-            assert_eq!(release.to_toml(), format!("\"{release}\""));
-            assert!(Release::EXPECTED.contains(&release.to_string()));
-        }
+    fn the_previous_release_is_written_and_offered_by_its_number() {
+        assert_eq!(Release::V0_5.to_toml(), "\"0.5\"");
+        assert!(Release::EXPECTED.contains(&Release::V0_5.to_string()));
         assert_eq!(Release::Current.to_toml(), "\"current\"");
     }
 }

@@ -48,8 +48,8 @@ settings! {
         /// Whether a node that was removed from its cluster rejoins as a new node at startup. The old data is kept for
         /// a day in a `gone-…` subdirectory of the data directory. If `false`, a removed node fails to start.
         rejoin: bool = false;
-        /// Oldest release that must be able to read this node's data and run in the same cluster: `0.1`, `0.2`, `0.3`,
-        /// `0.4`, `0.5` or `current`. Set this before a rolling upgrade, and remove it when you no longer need to roll back. While
+        /// Oldest release that must be able to read this node's data and run in the same cluster: `0.5` or
+        /// `current`. Set this before a rolling upgrade, and remove it when you no longer need to roll back. While
         /// it is set, features that the older release does not support are disabled. See
         /// <https://github.com/longhaul/longhaul/blob/main/docs/operate/upgrades.md>.
         compatible_with: Release = "current";

@@ -68,7 +68,7 @@ impl Filters {
 /// Returns the pool of the workers that have these filters for a kind of work, in any order.
 pub(crate) fn worker_pool(filters: Option<&Filters>, kind: WorkKind) -> WorkerPool {
     let names = filters.into_iter().flat_map(|it| it.names(kind));
-    // Leaders of release 0.3 report the pool 0.
+    // Nodes compare pools, so all of them must use the same seeds.
     let of_kind = kind as u64 + 1;
     let hashes = names.map(|filter| {
         let of_name = xxh3_64_with_seed(filter.name.as_bytes(), of_kind);

@@ -18,7 +18,7 @@ use crate::{Activities, Dispatcher, Item, ItemTracker};
 /// The part of the index of waiting work that is in memory.
 #[derive(Debug, Default)]
 pub struct Paging {
-    /// `None` while all waiting work has to stay in memory.
+    /// `None` before [`Paging::open`].
     index: Option<Arc<dyn Index>>,
     windows: Windows,
     /// The lower bound of [`Paging::delayed_max`].

@@ -19,7 +19,7 @@ use crate::{seal, split, upload};
 /// applied at that time, because a partition's time never goes back.
 ///
 /// # Errors
-/// [`TableFault`] if this replica's storage is broken; the replica must then stop. A refused request is no error but a
+/// [`TableFault`] if this replica's storage is broken; the replica must then stop. A rejected request is no error but a
 /// [`Reply`].
 pub fn apply(
     tables: &mut dyn Tables,

@@ -29,11 +29,9 @@ pub enum Reason {
     IgnoredEvent = 5,
     /// No connected worker accepts one of its work items.
     NoWorker = 6,
-    /// It waits for a place in a task queue, and all holders of these places wait for instances that cannot begin. Nodes know this
-    /// reason only with [`Feature::PlaceHolders`](longhaul_types::Feature::PlaceHolders).
+    /// It waits for a slot in a task queue, and all holders of these slots wait for instances that cannot begin.
     Deadlocked = 7,
-    /// One of its work items, or an entity that it waits for, is held because of a code mismatch. Nodes know this reason only with
-    /// [`Feature::CodeMismatchHolds`](longhaul_types::Feature::CodeMismatchHolds).
+    /// One of its work items, or an entity that it waits for, is held because of a code mismatch.
     Held = 8,
 }
 

@@ -1,4 +1,4 @@
-//! Entity batches: takes the next operations of an entity for a worker, and turns the worker's answer into a command.
+//! Entity batches: takes the next operations of an entity for a worker, and turns the worker's response into a command.
 
 mod computed;
 
@@ -21,7 +21,7 @@ use crate::lists::queue;
 use crate::message::{Creation, Message, MessageBody};
 use crate::tables::{TableFault, Tables};
 
-/// A batch of operations as handed to a worker, with the context that is needed to process the answer.
+/// A batch of operations as handed to a worker, with the context that is needed to process the response.
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// The entity and the operations that are leased.
@@ -32,12 +32,12 @@ pub struct Batch {
     pub events: Vec<Bytes>,
 }
 
-/// Identifies a leased batch, to check the answer to it and turn it into a command.
+/// Identifies a leased batch, to check the response to it and turn it into a command.
 #[derive(Clone, Debug)]
 pub struct BatchContext {
     /// The entity.
     pub key: InstanceKey,
-    /// [`crate::Entity::batches`] when the batch was taken. An answer is stale if the entity's count has changed.
+    /// [`crate::Entity::batches`] when the batch was taken. A response is stale if the entity's count has changed.
     pub batch: u64,
     /// Identifies the batch to the worker. It stays the same when the batch is redelivered; the next batch gets another
     /// one.
@@ -129,7 +129,7 @@ pub fn visit_ready(
     })
 }
 
-/// A worker's answer to a batch, as decoded by the frontend.
+/// A worker's response to a batch, as decoded by the frontend.
 #[derive(Clone, Debug, Default)]
 pub struct BatchAnswer {
     /// Results of the first operations, in order.
@@ -188,7 +188,7 @@ pub enum EntityAction {
     },
 }
 
-/// Decision on a worker's answer to a batch.
+/// Decision on a worker's response to a batch.
 #[derive(Clone, Debug)]
 pub enum Verdict {
     /// Commit the operations that were run.
@@ -201,34 +201,34 @@ pub enum Verdict {
     Later(Option<Bytes>),
 }
 
-/// Decides what to do with a worker's answer. `fresh` returns a new unique id on each call.
+/// Decides what to do with a worker's response. `fresh` returns a new unique id on each call.
 #[must_use]
 pub fn decide(
     context: &BatchContext,
-    answer: BatchAnswer,
+    response: BatchAnswer,
     at: Timestamp,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> Verdict {
-    let whole = answer.results.len() >= context.operations.len();
-    if answer.requires_state {
+    let whole = response.results.len() >= context.operations.len();
+    if response.requires_state {
         return Verdict::Again;
     }
-    if answer.failure.is_some() && !whole || answer.results.is_empty() {
-        return Verdict::Later(answer.failure);
+    if response.failure.is_some() && !whole || response.results.is_empty() {
+        return Verdict::Later(response.failure);
     }
-    Verdict::Commit(Box::new(complete(context, answer, at, fresh)))
+    Verdict::Commit(Box::new(complete(context, response, at, fresh)))
 }
 
-/// Returns the command that commits the operations for which an answer has results.
+/// Returns the command that commits the operations for which a response has results.
 #[must_use]
 pub fn complete(
     context: &BatchContext,
-    answer: BatchAnswer,
+    response: BatchAnswer,
     at: Timestamp,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> CompleteBatch {
-    let answers = context.operations.iter().zip(&answer.results);
-    let answers = answers.map(|((request_id, waits), result)| match result {
+    let responses = context.operations.iter().zip(&response.results);
+    let responses = responses.map(|((request_id, waits), result)| match result {
         _ if !waits => Bytes::new(),
         OperationResult::Completed(output) => {
             entity_event::operation_completed(at, request_id, output.as_deref())
@@ -237,17 +237,17 @@ pub fn complete(
             entity_event::operation_failed(at, request_id, failure)
         }
     });
-    let answers = answers.collect();
-    let results = context.named().zip(&answer.results);
+    let responses = responses.collect();
+    let results = context.named().zip(&response.results);
     let failed = results.filter_map(|((name, waits), result)| match result {
         OperationResult::Failed(failure) => Some((name, failure)),
         OperationResult::TooLarge(failure) if waits => Some((name, failure)),
         OperationResult::TooLarge(_) | OperationResult::Completed(_) => None,
     });
     let failed = FailureCount::of(at, failed);
-    let mut messages = Vec::with_capacity(answer.actions.len());
+    let mut messages = Vec::with_capacity(response.actions.len());
     let mut dropped = Vec::new();
-    for action in answer.actions {
+    for action in response.actions {
         match message(context, action, at, fresh) {
             Ok(message) => messages.push(message),
             Err(undeliverable) => dropped.push(undeliverable),
@@ -256,8 +256,8 @@ pub fn complete(
     CompleteBatch {
         key: context.key.clone(),
         batch: context.batch,
-        state: StateChange::Set(answer.state),
-        answers,
+        state: StateChange::Set(response.state),
+        answers: responses,
         messages,
         answer: 0,
         failures: Failures {
@@ -271,7 +271,7 @@ pub fn complete(
 /// `failure`, signals are dropped, and the entity's state stays as it is.
 #[must_use]
 pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> CompleteBatch {
-    let answers = context.operations.iter().map(|(request_id, waits)| {
+    let responses = context.operations.iter().map(|(request_id, waits)| {
         if *waits {
             entity_event::operation_failed(at, request_id, failure)
         } else {
@@ -286,7 +286,7 @@ pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> Complet
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Keep,
-        answers: answers.collect(),
+        answers: responses.collect(),
         messages: Vec::new(),
         answer: 0,
         failures: Failures {

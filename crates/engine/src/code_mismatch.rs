@@ -113,8 +113,8 @@ impl CodeMismatch {
 
     /// Returns the mismatch that an SDK reports in its response to a turn of the orchestration `name`. See also [`Self::of_replay`].
     #[must_use]
-    pub fn of_turn(name: &str, answer: &Answer) -> Option<Self> {
-        answer.failures().find_map(|(id, details)| {
+    pub fn of_turn(name: &str, response: &Answer) -> Option<Self> {
+        response.failures().find_map(|(id, details)| {
             let failure = Outermost::of(details);
             if is_nondeterminism(&failure) {
                 Some(Self::new(MismatchKind::Nondeterminism, &failure))
@@ -130,22 +130,22 @@ impl CodeMismatch {
 
     /// Returns whether [`Self::of_replay`] can find a mismatch in this response, so that reading the history is worthwhile.
     #[must_use]
-    pub fn may_be_in_replay(answer: &Answer) -> bool {
-        exceptions(answer).next().is_some() || returns(answer).next().is_some()
+    pub fn may_be_in_replay(response: &Answer) -> bool {
+        exceptions(response).next().is_some() || returns(response).next().is_some()
     }
 
     /// Returns the mismatch if the code threw an exception or returned while it replayed this history. SDKs give the ending the next
     /// action ID, so that ID then belongs to a recorded step.
     #[must_use]
-    pub fn of_replay(answer: &Answer, history: &[Bytes]) -> Option<Self> {
-        let thrown = BTreeMap::from_iter(exceptions(answer));
-        let steps = find_steps(history, thrown.keys().copied().chain(returns(answer)));
+    pub fn of_replay(response: &Answer, history: &[Bytes]) -> Option<Self> {
+        let thrown = BTreeMap::from_iter(exceptions(response));
+        let steps = find_steps(history, thrown.keys().copied().chain(returns(response)));
         let is_recorded = |id: &i32| steps[id] != Recorded::No;
         if let Some((_, failure)) = thrown.iter().find(|(id, _)| is_recorded(id)) {
             return Some(Self::new(MismatchKind::FailedReplay, failure));
         }
         // Source: Python drops its own nondeterminism error once the code has returned.
-        returns(answer).find(is_recorded).map(|id| Self {
+        returns(response).find(is_recorded).map(|id| Self {
             kind: MismatchKind::Nondeterminism,
             error_type: String::new(),
             message: format!("the orchestrator ended before it reached step {id} of its history"),
@@ -162,10 +162,10 @@ impl CodeMismatch {
 
     /// Returns the mismatch if a worker has failed all operations of a batch because it lacks their entity.
     #[must_use]
-    pub fn of_batch(context: &BatchContext, answer: &BatchAnswer) -> Option<Self> {
+    pub fn of_batch(context: &BatchContext, response: &BatchAnswer) -> Option<Self> {
         let name = context.key.id.entity_name()?;
         let mut first = None;
-        for result in &answer.results {
+        for result in &response.results {
             let OperationResult::Failed(details) = result else {
                 return None;
             };
@@ -247,8 +247,8 @@ fn is_silent_java_lookup(failure: &Outermost<'_>) -> bool {
 }
 
 /// Returns the failures of a response that the orchestrator's code has thrown, with their action IDs.
-fn exceptions(answer: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
-    let failures = answer.failures();
+fn exceptions(response: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
+    let failures = response.failures();
     failures
         .map(|(id, details)| (id, Outermost::of(details)))
         .filter(|(_, it)| !it.stack.is_empty() && it.error_type != VERSION_MISMATCH)
@@ -256,12 +256,12 @@ fn exceptions(answer: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
 
 /// Returns the IDs of the actions that complete the orchestration or continue it as new. Zero is left out, because a worker that does
 /// not number its ending sends that.
-fn returns(answer: &Answer) -> impl Iterator<Item = i32> {
+fn returns(response: &Answer) -> impl Iterator<Item = i32> {
     let is_return = |action: &Action| match action {
         Action::Complete { status, .. } => *status == Status::Completed,
         other => matches!(other, Action::ContinueAsNew { .. }),
     };
-    let endings = answer
+    let endings = response
         .actions
         .iter()
         .filter(move |it| is_return(&it.action));

@@ -94,7 +94,7 @@ pub enum Command {
         /// The failures that are removed from its history.
         undo: Undo,
     },
-    /// Rewinds an instance from a chosen step, or reopens it. Needs the [feature](RewindOptions::feature) of its options.
+    /// Rewinds an instance from a chosen step, or reopens it.
     RewindWith {
         /// The instance.
         key: InstanceKey,
@@ -161,7 +161,7 @@ pub enum Command {
         /// Their action ids.
         timer_ids: Vec<i32>,
     },
-    /// A client asks for a turn of a running instance, even if no message waits. Needs [`longhaul_types::Feature::ForcedTurns`].
+    /// A client asks for a turn of a running instance, even if no message waits.
     ForceTurn {
         /// The instance.
         key: InstanceKey,
@@ -199,7 +199,7 @@ pub enum Command {
         /// Number of the last message it has.
         through: u64,
     },
-    /// The same for several partitions. Needs [`longhaul_types::Feature::CombinedAcks`].
+    /// The same for several partitions.
     AckOutboxes(Vec<(PartitionId, u64)>),
     /// From now on, the partition follows the rules of this level, unless it follows later ones already.
     RaiseFeatureLevel(FeatureLevel),
@@ -212,10 +212,10 @@ pub enum Command {
         /// The change.
         change: BlobChange,
     },
-    /// Follows the splits of other partitions: see [`crate::split`]. Needs [`longhaul_types::Feature::Splits`].
+    /// Follows the splits of other partitions: see [`crate::split`].
     Route(PartitionMap),
     /// Splits the partition, if the command is alone in its entry and the partition knows all earlier splits. The caller of
-    /// [`crate::apply()`] does that, with [`crate::split::halves`]. Needs [`longhaul_types::Feature::Splits`].
+    /// [`crate::apply()`] does that, with [`crate::split::halves`].
     Split {
         /// The map after the split.
         map: PartitionMap,
@@ -230,17 +230,16 @@ pub enum Command {
         /// The time.
         to: Timestamp,
     },
-    /// Records the progress of the continuous backup. Needs [`longhaul_types::Feature::ContinuousBackup`].
+    /// Records the progress of the continuous backup.
     NoteUpload(Box<UploadMark>),
-    /// Stops or resumes changes: see [`crate::seal`]. Needs [`longhaul_types::Feature::Seals`].
+    /// Stops or resumes changes: see [`crate::seal`].
     Seal(Seal),
 }
 
 /// The failures that a rewind removes from a history, so that what had failed runs again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undo {
-    /// All failures of activities and children, handled or not. Earlier builds support nothing else, so this is
-    /// proposed while any node runs one.
+    /// All failures of activities and children, handled or not. Only old logs contain this.
     EveryFailure,
     /// The failures that failed the orchestration. Those that it has handled stay.
     UnhandledFailures,
@@ -290,9 +289,9 @@ pub struct CompleteBatch {
     pub answers: Vec<Bytes>,
     /// Messages that the operations sent.
     pub messages: Vec<Message>,
-    /// Identifies the answer: see [`crate::Entity::answered`].
+    /// Identifies the response: see [`crate::Entity::answered`].
     pub answer: u64,
-    /// The failures in this batch. Without [`longhaul_types::Feature::EntityFailures`], they change no state.
+    /// The failures in this batch.
     pub failures: crate::entity::Failures,
 }
 
@@ -392,7 +391,7 @@ pub struct Computed {
     pub history_bytes: u32,
     /// Dialect of the history that the client writes.
     pub dialect: Dialect,
-    /// Identifies the client's answer: see [`crate::Instance::answered`].
+    /// Identifies the client's response: see [`crate::Instance::answered`].
     pub answer: u64,
     /// The generation that the facts belong to, if the client has continued as new within the turn.
     pub succession: Option<Succession>,

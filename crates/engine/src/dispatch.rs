@@ -67,7 +67,7 @@ pub fn start_effect(key: &InstanceKey, instance: &Instance, now: Timestamp) -> O
     })
 }
 
-/// One turn as handed to a worker, with the context that is needed to process the answer.
+/// One turn as handed to a worker, with the context that is needed to process the response.
 #[derive(Clone, Debug)]
 pub struct Turn {
     /// The instance and the turn that is leased.
@@ -106,14 +106,14 @@ impl Past {
     }
 }
 
-/// Identifies a leased turn, to check the answer to it and turn it into a command.
+/// Identifies a leased turn, to check the response to it and turn it into a command.
 #[derive(Clone, Debug)]
 pub struct TurnContext {
     /// The instance.
     pub key: InstanceKey,
     /// Its execution.
     pub execution: ExecutionId,
-    /// [`Instance::turns`] when the turn was taken. An answer is stale if the instance's count has changed.
+    /// [`Instance::turns`] when the turn was taken. A response is stale if the instance's count has changed.
     pub turn: u64,
     /// Number of messages handed out from the front of the inbox.
     pub dispatched: u32,

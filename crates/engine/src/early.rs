@@ -1,10 +1,10 @@
 //! Turns that begin with a message that is not committed yet.
 //!
-//! Replaying an orchestrator has no effects, so a worker can do that before the log has stored the message. Its answer is
+//! Replaying an orchestrator has no effects, so a worker can do that before the log has stored the message. Its response is
 //! proposed behind the message, and carries the message's [`Digest`]. If the inbox does not begin with that message when the
-//! answer is applied, the answer is stale. [`may_reach`] predicts this, so that such turns are not handed out.
+//! response is applied, the response is stale. [`may_reach`] predicts this, so that such turns are not handed out.
 
-use longhaul_types::{Feature, limits};
+use longhaul_types::limits;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::command::{Command, Outgoing};
@@ -33,10 +33,6 @@ pub fn expected_message<'a>(
     tables: &mut dyn Tables,
     command: &'a Command,
 ) -> Result<Option<(&'a InstanceKey, InboxMessage)>, TableFault> {
-    // Replicas of earlier releases would apply an answer without comparing its digest.
-    if !tables.partition().level.has(Feature::EarlyTurns) {
-        return Ok(None);
-    }
     let (key, message) = match command {
         Command::CompleteActivity {
             key,

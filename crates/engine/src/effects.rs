@@ -18,7 +18,7 @@ pub struct Outcome {
     pub effects: Vec<Effect>,
 }
 
-/// Reply to a command. A refusal is a reply, not an error.
+/// Reply to a command. A rejection is a reply, not an error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// Done, or nothing had to be done.
@@ -37,7 +37,7 @@ pub enum Reply {
     NotEnded(Status),
     /// Only a failed instance can be rewound, and this one is in another state; nothing changed.
     NotFailed(Status),
-    /// The options of a rewind do not fit the instance; nothing changed. Rewinds that earlier releases know get
+    /// The options of a rewind do not fit the instance; nothing changed. [Basic](crate::rewind::RewindOptions::is_basic) rewinds get
     /// [`Reply::NotFailed`] or [`Reply::Refused`] instead.
     NotRewound(Obstacle),
     /// The instance can neither deliver nor keep a client's event; nothing changed.

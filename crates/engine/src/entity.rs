@@ -9,7 +9,7 @@
 //!
 //! An entity is not an instance: it has no status and no history, and it exists for clients while it has a state. Its
 //! record is deleted when it is empty, but not before [`RECENT_WINDOW`] has passed since the last batch. Until then,
-//! its count of batches is needed to recognise late answers of workers. Failures keep it for longer.
+//! its count of batches is needed to recognise late responses of workers. Failures keep it for longer.
 
 mod failures;
 
@@ -78,7 +78,7 @@ pub struct Entity {
     pub modified_at: Option<Timestamp>,
     /// Counts committed batches and purges: a batch taken on an older count is stale.
     pub batches: u64,
-    /// Identifies the client's answer that committed the last batch, to recognise its repetition; 0 if a worker ran
+    /// Identifies the client's response that committed the last batch, to recognise its repetition; 0 if a worker ran
     /// that batch.
     pub answered: u64,
     /// Last number given to a scheduled operation.
@@ -93,7 +93,7 @@ pub struct Entity {
     pub scheduled: Map<Scheduled>,
     /// Recently accepted requests of clients, oldest first, to recognise their repetition.
     pub recent: VecDeque<RecentRequest>,
-    /// Its failures since it was created or deleted. Needs [`longhaul_types::Feature::EntityFailures`].
+    /// Its failures since it was created or deleted.
     pub failures: Failures,
 }
 

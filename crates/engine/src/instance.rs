@@ -93,7 +93,7 @@ pub struct Instance {
     pub trace: Option<Bytes>,
     /// Fingerprint of the request that created the record, to recognise its retry; 0 if it cannot be repeated.
     pub request_fingerprint: u64,
-    /// Identifies the client's answer that committed the last turn, to recognise its repetition; 0 if a worker decided
+    /// Identifies the client's response that committed the last turn, to recognise its repetition; 0 if a worker decided
     /// that turn.
     pub answered: u64,
     /// Dialect of the first turn, or of a later one that calls entities with external events.
@@ -168,8 +168,7 @@ impl LateEvents {
     }
 }
 
-/// The work of earlier executions that a rewound execution takes over, so that it does not happen twice. Needs
-/// [`longhaul_types::Feature::RewindRepeatsNothing`].
+/// The work of earlier executions that a rewound execution takes over, so that it does not happen twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Handover {
     /// Request ids of the open calls whose entities have not said yet whether they still have them. The instance has no turn until

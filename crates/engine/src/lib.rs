@@ -1,9 +1,9 @@
 //! The partition state machine: pure, synchronous and deterministic.
 //!
 //! ```text
-//!   worker's answer ──► turn::decide ──► Command ──► (replicated log) ──► apply ──► Reply    to the caller
-//!   client's call   ──────────────────►     │                              │   └──► Effect   hints for the leader
-//!                                           └── contains time and new ids  └──► Tables       the state
+//!   worker's response ──► turn::decide ──► Command ──► (replicated log) ──► apply ──► Reply    to the caller
+//!   client's call     ──────────────────►     │                              │   └──► Effect   hints for the leader
+//!                                             └── contains time and new ids  └──► Tables       the state
 //! ```
 //!
 //! This crate has no clock, randomness, I/O, async code, logging or storage format. Payloads and history events are
@@ -27,6 +27,7 @@ pub mod horizon;
 pub mod instance;
 pub mod invariants;
 pub mod key;
+mod legacy;
 pub mod lineage;
 pub mod lists;
 pub mod mem;

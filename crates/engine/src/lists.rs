@@ -9,7 +9,7 @@
 //!   map:    inline entries │ count   ──►  one for each further entry, by its number
 //! ```
 //!
-//! Spilling changes no reply and no effect. It begins with [`longhaul_types::Feature::SpilledLists`].
+//! Spilling changes no reply and no effect.
 
 mod kinds;
 pub mod map;
@@ -18,12 +18,11 @@ pub mod queue;
 pub use map::Map;
 pub use queue::Queue;
 
-use longhaul_types::Feature;
-
 use crate::blobs::Tombstone;
 use crate::entity::{Queued, Scheduled};
 use crate::instance::{Activity, Child, InboxMessage, Instance, Timer};
 use crate::key::InstanceKey;
+use crate::legacy::Legacy;
 use crate::lineage::Detached;
 use crate::tables::{TableFault, Tables};
 
@@ -116,8 +115,10 @@ impl InlineLimit {
 
     /// Returns the limit of a partition; `None` while it does not spill.
     fn of(tables: &dyn Tables) -> Option<Self> {
-        let spills = tables.partition().level.has(Feature::SpilledLists);
-        spills.then(|| tables.inline_limit())
+        if Legacy::of(tables).keeps_lists_in_records() {
+            return None;
+        }
+        Some(tables.inline_limit())
     }
 
     /// Returns how many of the first entries stay in the record, given the sizes of all.

@@ -45,8 +45,7 @@ pub enum MessageBody {
         recurse: bool,
         /// Terminate it only if it is still this child of the sender: (parent, execution, number).
         only_child_of: Option<(InstanceId, ExecutionId, u64)>,
-        /// Whether it ends without a last turn of its orchestrator. Ignored without
-        /// [`longhaul_types::Feature::TerminationWithoutWorker`].
+        /// Whether it ends without a last turn of its orchestrator.
         at_once: bool,
     },
     /// The parent was rewound and waits for this child again.
@@ -87,7 +86,7 @@ pub enum MessageBody {
         /// Whether the entity has yet to run it.
         is_pending: bool,
     },
-    /// Asks whether the target is an instance that has not ended. Needs [`longhaul_types::Feature::CronSchedules`].
+    /// Asks whether the target is an instance that has not ended.
     CheckInstance {
         /// The entity that gets the reply, as the signal [`INSTANCE_OPEN`](crate::entity::INSTANCE_OPEN) or
         /// [`INSTANCE_ENDED`](crate::entity::INSTANCE_ENDED).
@@ -132,8 +131,7 @@ pub struct RewindChild {
     /// The action id that the child had in that execution, if the rewind has changed it.
     pub previous_task_id: Option<i32>,
     /// Whether the parent's history has the child's failure. If not, only an instance that is linked to this action of
-    /// `previous` is the child. With [`longhaul_types::Feature::RewindKeepsCompletedChildren`], the refusal to start a child does
-    /// not count as its failure.
+    /// `previous` is the child. A rejected start does not count as the child's failure.
     pub failed: bool,
     /// Which failures are removed from its history.
     pub undo: Undo,

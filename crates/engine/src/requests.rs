@@ -71,7 +71,7 @@ impl RecentRequests {
     }
 
     /// Records the reply to a request. `at` must not be before the time of any earlier one. Only requests that took
-    /// effect are remembered, because a refused one may succeed when it is repeated. Does nothing if the request is
+    /// effect are remembered, because a rejected one may succeed when it is repeated. Does nothing if the request is
     /// known.
     pub fn note(&mut self, at: Timestamp, request: RequestId, reply: &Reply) {
         let purged = match *reply {
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_gets_the_same_reply_and_refusals_are_not_remembered() {
+    fn a_repetition_gets_the_same_reply_and_rejections_are_not_remembered() {
         let mut recent = RecentRequests::default();
         let purged = |count| Reply::Purged { count, live: 1 };
         for (request, reply) in [

@@ -6,17 +6,17 @@
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Feature};
+use longhaul_types::ExecutionId;
 
 pub use crate::commands::rewind::actions::WorkKind;
 pub use crate::commands::rewind::advice::{
     Advice, ParentCall, ParentCallState, advise, parent_call,
 };
-pub use crate::commands::rewind::fate::{ChildFate, PlannedChild, Restart};
 pub use crate::commands::rewind::late::{Leftovers, leftovers};
 pub use crate::commands::rewind::plan::{
     Before, Condition, OverdueTimer, Repeat, RewindPlan, plan, plan_restart,
 };
+pub use crate::commands::rewind::planned_child::{ChildFate, PlannedChild, Restart};
 pub use crate::commands::rewind::steps::{Step, StepOutcome, steps};
 pub use crate::commands::rewind::undoable::{Compensation, Undoable};
 use crate::instance::{LateEvents, Status};
@@ -28,9 +28,10 @@ pub struct RewindOptions {
     pub from: Option<FromStep>,
     /// Whether completed and terminated instances are accepted. Terminated children then continue instead of starting over.
     pub reopen: bool,
-    /// The rewind is refused unless this is the instance's execution. This makes it safe to repeat a request at any later time.
+    /// The rewind is rejected unless this is the instance's execution. This makes it safe to repeat a request at any later time.
     pub if_execution: Option<ExecutionId>,
-    /// Whether the instance and its rewound descendants drop the external events that they have kept, instead of getting them.
+    /// Whether the instance and its rewound descendants drop the external events that they have kept, instead of getting them. Needs
+    /// [`longhaul_types::Feature::AcknowledgedEvents`].
     pub drop_kept_events: bool,
 }
 
@@ -82,18 +83,14 @@ pub struct Subject {
 }
 
 impl RewindOptions {
-    /// Returns the feature that the cluster needs for these options.
+    /// Returns whether the options give at most the name of a step.
     #[must_use]
-    pub fn feature(&self) -> Option<Feature> {
-        if self.drop_kept_events {
-            return Some(Feature::AcknowledgedEvents);
-        }
-        let from = self.from.as_ref();
-        let is_refined = from.is_some_and(|it| it.call.is_some() || it.drop_events);
-        match is_refined || self.reopen || self.if_execution.is_some() {
-            true => Some(Feature::RewindOptions),
-            false => from.map(|_| Feature::RewindFromStep),
-        }
+    pub fn is_basic(&self) -> bool {
+        let is_refined = |from: &FromStep| from.call.is_some() || from.drop_events;
+        !(self.from.as_ref().is_some_and(is_refined)
+            || self.reopen
+            || self.if_execution.is_some()
+            || self.drop_kept_events)
     }
 
     /// Returns whether the instance itself drops the external events that it has kept.

@@ -22,7 +22,7 @@ pub enum Seal {
 }
 
 impl Seal {
-    /// Returns why changes are refused, if they are.
+    /// Returns why changes are rejected, if they are.
     #[must_use]
     pub fn reason(self) -> Option<&'static str> {
         match self {
@@ -68,7 +68,7 @@ mod tests {
     use crate::{Reply, Tables, apply};
 
     #[test]
-    fn a_sealed_partition_refuses_changes_and_a_superseded_one_stays_so() {
+    fn a_sealed_partition_rejects_changes_and_a_superseded_one_stays_so() {
         let count = PartitionCount::new(2).expect("a power of two");
         let mut tables = MemTables::new(PartitionState::new(PartitionId(0), count));
         for (seal, after, reply) in [

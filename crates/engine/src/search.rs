@@ -41,7 +41,7 @@ pub struct InstanceSearch {
     pub tags: Vec<Tag>,
     /// The parent.
     pub parent: Parent,
-    /// All of these conditions. Nodes of release 0.2 ignore them.
+    /// All of these conditions.
     pub conditions: Vec<Condition>,
     /// Why it needs attention. Only the leader of its partition knows that, so [`InstanceSearch::admits`] does not check it.
     pub attention: Selector,

@@ -5,7 +5,7 @@
 //! | commands | One for a key outside the range gets [`Reply::Moved`], and has no effect. |
 //! | request ids, clock, horizon, settings | Both halves get them. |
 //! | messages from the parent | Both halves deliver those in the outbox: see [`crate::outbox`]. |
-//! | messages to the parent | Both halves go on from the numbers received. They refuse deliveries for the whole range. The sender then copies its lane for the child, with the same numbers. Each half counts all messages, and takes its own. |
+//! | messages to the parent | Both halves go on from the numbers received. They reject deliveries for the whole range. The sender then copies its lane for the child, with the same numbers. Each half counts all messages, and takes its own. |
 //!
 //! So the messages between two instances stay one sequence, and none is forwarded. Storage divides the rows.
 

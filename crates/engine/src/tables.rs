@@ -59,7 +59,7 @@ pub struct PartitionState {
 }
 
 impl PartitionState {
-    /// Creates the state of a new partition.
+    /// Creates the empty state, to which the first entry of a log is applied.
     #[must_use]
     pub fn new(id: PartitionId, map: impl Into<PartitionMap>) -> Self {
         Self {
@@ -70,7 +70,9 @@ impl PartitionState {
             sent: BTreeMap::new(),
             received: BTreeMap::new(),
             requests: RecentRequests::default(),
-            level: FeatureLevel::default(),
+            // A log that is replayed from its first entry assumes the oldest rules, until an entry raises the level. In a new
+            // partition, the leader's first entry does that.
+            level: FeatureLevel::V0_2,
             purges_blobs: BTreeSet::new(),
             tombstones: 0,
             seal: Seal::Open,

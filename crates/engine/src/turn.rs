@@ -2,20 +2,20 @@
 //!
 //! Runs once, at the leader, before the command is proposed; pure, with the time and fresh ids as arguments.
 
-mod answer;
 mod computed;
 mod entities;
 mod mismatch;
+mod response;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use answer::{Action, Answer, Decided, OperationRequest};
 use bytes::{Bytes, BytesMut};
 pub use computed::{ComputedActivity, ComputedTurn, Generation, NoBeginning, from_computed};
 pub(crate) use entities::called_no_entity;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
+pub use response::{Action, Answer, Decided, OperationRequest};
 
 use crate::command::{ActivityDraft, CompleteTurn, Ending, Outgoing, TimerDraft};
 use crate::dispatch::{Termination, TurnContext};
@@ -31,31 +31,33 @@ use crate::now::Now;
 #[must_use]
 pub fn decide(
     context: &TurnContext,
-    mut answer: Answer,
+    mut response: Answer,
     now: impl Into<Now>,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> CompleteTurn {
-    answer.drop_mismatched_actions();
+    response.drop_mismatched_actions();
     // The first turn of a generation always consumes ExecutionStarted, even if the worker counts no processed event.
     let fewest = u32::from(context.history_bytes == 0).min(context.dispatched);
-    let consumed = answer.events_processed.map_or(context.dispatched, |count| {
-        count.clamp(fewest, context.dispatched)
-    });
+    let consumed = response
+        .events_processed
+        .map_or(context.dispatched, |count| {
+            count.clamp(fewest, context.dispatched)
+        });
     let mut decision = Decision::new(context, now.into());
-    let refusal = answer
+    let rejection = response
         .actions
         .iter()
         .find_map(|decided| match &decided.action {
             Action::Refused(reason) => Some((decided.id, reason.clone())),
             _ => None,
         });
-    if let Some((id, reason)) = refusal {
+    if let Some((id, reason)) = rejection {
         let failure = Some(event::failure_details("UnsupportedAction", &reason));
         decision.complete(id, Status::Failed, None, failure);
     } else {
         // The action that ends the execution is applied last, regardless of its position. If there are several, the
         // one that was decided first counts. Only its id tells, because Go sends its actions in random order.
-        let (endings, mut others): (Vec<_>, Vec<_>) = answer
+        let (endings, mut others): (Vec<_>, Vec<_>) = response
             .actions
             .into_iter()
             .partition(|it| it.action.ends_execution());
@@ -87,8 +89,8 @@ pub fn decide(
         started_at: context.started_at,
         facts: decision.facts.freeze(),
         fact_count: decision.fact_count,
-        custom_status: answer.custom_status,
-        trace: answer.trace,
+        custom_status: response.custom_status,
+        trace: response.trace,
         activities: decision.activities,
         timers: by_time(decision.timers),
         messages: decision.messages,
@@ -142,7 +144,7 @@ fn end(
         result,
         failure,
     };
-    let answer = Answer {
+    let response = Answer {
         actions: vec![Decided {
             id: event::INBOUND,
             action: complete,
@@ -150,7 +152,7 @@ fn end(
         ..Answer::default()
     };
     let mut nothing_starts = || unreachable!("an end needs no ids");
-    decide(context, answer, at, &mut nothing_starts)
+    decide(context, response, at, &mut nothing_starts)
 }
 
 struct Decision<'a> {
@@ -308,7 +310,9 @@ impl<'a> Decision<'a> {
                     carryover: events,
                 });
             }
-            Action::Refused(_) => unreachable!("a refusal was handled before any action is taken"),
+            Action::Refused(_) => {
+                unreachable!("a rejection was handled before any action is taken")
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use longhaul_proto::large_payloads::{
     SetLargePayloadAutoPurgeRequest, SetLargePayloadAutoPurgeResponse,
 };
 use longhaul_routing::{Router, TombstoneId};
-use longhaul_types::{Feature, HubId, NeedsUpgrade, PartitionId};
+use longhaul_types::{HubId, PartitionId};
 use tonic::{Request, Response, Status};
 
 use crate::caller::Audit;
@@ -56,12 +56,8 @@ impl LargePayloadPurge for LargePayloads {
 }
 
 impl LargePayloads {
-    fn router(&self) -> Result<&Router, Status> {
-        let router = &self.0.dependencies.router;
-        router
-            .has(Feature::BlobPurge)
-            .then_some(router)
-            .ok_or_else(not_upgraded)
+    fn router(&self) -> &Router {
+        &self.0.dependencies.router
     }
 
     async fn set(
@@ -72,11 +68,9 @@ impl LargePayloads {
         let enabled = request.get_ref().enabled;
         let action = if enabled { "enable" } else { "disable" };
         Audit::of(&request).object(action, || "purging of blobs".to_owned());
-        match self.router()?.purge_blobs(hub, enabled).await {
-            Ok(true) => Ok(SetLargePayloadAutoPurgeResponse {}),
-            Ok(false) => Err(not_upgraded()),
-            Err(error) => Err(status::of_propose_error(&error, Repeat::Harmless)),
-        }
+        let changed = self.router().purge_blobs(hub, enabled).await;
+        changed.map_err(|error| status::of_propose_error(&error, Repeat::Harmless))?;
+        Ok(SetLargePayloadAutoPurgeResponse {})
     }
 
     async fn get(
@@ -90,7 +84,7 @@ impl LargePayloads {
         let limit = limit.map_or(TOMBSTONES_MAX, |limit| limit.min(TOMBSTONES_MAX));
         // An empty response makes the worker pause, so it must mean that nothing is due. Each round postpones some.
         let deletable = loop {
-            let due = self.router()?.due_tombstones(hub, limit).await;
+            let due = self.router().due_tombstones(hub, limit).await;
             let due = due.map_err(|error| status::of_read_error(&error))?;
             self.resolve(hub, &due.needed).await?;
             if !due.deletable.is_empty() || due.needed.is_empty() {
@@ -141,7 +135,7 @@ impl LargePayloads {
         hub: HubId,
         outcomes: &[(TombstoneId, Disposition)],
     ) -> Result<(), Status> {
-        let resolved = self.router()?.resolve_tombstones(hub, outcomes).await;
+        let resolved = self.router().resolve_tombstones(hub, outcomes).await;
         resolved.map_err(|error| status::of_propose_error(&error, Repeat::Harmless))
     }
 }
@@ -169,8 +163,4 @@ fn outcome(result: &LargePayloadPurgeResult) -> Result<(TombstoneId, Disposition
             "each result needs a disposition: DELETED, RETRY or QUARANTINED",
         )),
     }
-}
-
-fn not_upgraded() -> Status {
-    Status::failed_precondition(NeedsUpgrade(Feature::BlobPurge).to_string())
 }

@@ -24,8 +24,6 @@ pub enum AccountError {
     NotFound(String),
     /// There is a key with this name already.
     AlreadyExists(String),
-    /// The cluster cannot make such a change yet.
-    FailedPrecondition(String),
     /// The change cannot be made, or it is unknown whether it was made.
     Unavailable(String),
 }
@@ -37,7 +35,6 @@ impl From<AccountError> for Refusal {
             AccountError::Unauthenticated(reason) => (ErrorCode::Unauthenticated, reason),
             AccountError::NotFound(reason) => (ErrorCode::NotFound, reason),
             AccountError::AlreadyExists(reason) => (ErrorCode::AlreadyExists, reason),
-            AccountError::FailedPrecondition(reason) => (ErrorCode::FailedPrecondition, reason),
             AccountError::Unavailable(reason) => (ErrorCode::Unavailable, reason),
         };
         Self::new(code, reason)
@@ -47,7 +44,7 @@ impl From<AccountError> for Refusal {
 /// The change of one instance by a batch job, for the audit log.
 #[derive(Clone, Copy, Debug)]
 pub struct JobChange<'a> {
-    /// The caller that has created the job; `None` if an earlier release has run it.
+    /// The caller that has created the job; `None` if the stored job lacks it.
     pub by: Option<&'a Identity>,
     /// Id of the job.
     pub job: &'a str,

@@ -19,7 +19,7 @@ use crate::caller_trace::CallerTrace;
 use crate::refusal::Refusal;
 use crate::state::{Dashboard, to_hub};
 
-/// How long a termination waits for the descendants, or for a worker while it needs one, and how often it checks.
+/// How long a termination waits for the descendants, and how often it checks.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 const END_POLL: Duration = Duration::from_millis(10);
 
@@ -109,23 +109,12 @@ impl Dashboard {
             .insert(TERMINATE_AT_ONCE_HEADER, MetadataValue::from_static("1"));
         self.calls().terminate_instance(request).await?;
         let until = Instant::now() + END_TIMEOUT;
-        while let Some(view) = self
-            .look_up(key)
-            .await?
-            .filter(|it| Some(it.created_at) == before)
+        while recursive
+            && Instant::now() < until
+            && let Some(view) = self.look_up(key).await?
+            && Some(view.created_at) == before
+            && view.has_left_work()
         {
-            let is_late = Instant::now() >= until;
-            if view.status.is_terminal() && (is_late || !recursive || !view.has_left_work()) {
-                break;
-            }
-            // During an upgrade, a worker still has to end it.
-            if is_late {
-                return Err(Refusal::new(
-                    ErrorCode::Unavailable,
-                    "the termination is stored, but the instance has not ended, because no worker has run its last turn",
-                )
-                .hint("start a worker, or finish the upgrade: then the instance ends without one"));
-            }
             tokio::time::sleep(END_POLL).await;
         }
         Ok(())

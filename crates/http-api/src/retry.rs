@@ -10,7 +10,6 @@ use longhaul_engine::history::read::{Stored, read, time_of};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_http_types::{ErrorCode, Phrase, Retried, Time, phrase};
 use longhaul_partition::Awaited;
-use longhaul_types::Feature;
 
 use crate::refusal::Refusal;
 use crate::render;
@@ -62,7 +61,6 @@ pub(crate) async fn held(
     key: &InstanceKey,
     next: NextMismatch,
 ) -> Result<Retried, Refusal> {
-    dashboard.router().require(Feature::CodeMismatchHolds)?;
     let Some(mismatched) = redeliver_held(dashboard, key, next).await? else {
         let for_entity = waits_for_held_entity(dashboard, key).await;
         return Err(for_entity.unwrap_or_else(|| nothing_is_held(key)));
@@ -105,9 +103,6 @@ async fn redeliver_held(
     key: &InstanceKey,
     next: NextMismatch,
 ) -> Result<Option<u64>, Refusal> {
-    if !dashboard.router().has(Feature::CodeMismatchHolds) {
-        return Ok(None);
-    }
     let items = dashboard.router().client(key).retry_held(key, next).await?;
     Ok((items > 0).then_some(items.into()))
 }
@@ -151,7 +146,6 @@ pub(crate) async fn with_replay(
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<Retried, Refusal> {
-    dashboard.router().require(Feature::ForcedTurns)?;
     let force = Command::ForceTurn { key: key.clone() };
     if dashboard.router().client(key).propose(force).await? != Reply::Done {
         let id = key.id.as_str();
@@ -175,7 +169,6 @@ async fn hasten(
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<(Retried, Option<Phrase>), Refusal> {
-    dashboard.router().require(Feature::RetryNow)?;
     let client = dashboard.router().client(key);
     let (mut steps, mut uncertain) = (0, None);
     if !key.id.is_entity()

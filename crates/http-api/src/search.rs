@@ -10,7 +10,7 @@ use longhaul_engine::query::{Span, TimePosition};
 use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_routing::{Router, share_of};
-use longhaul_types::{Feature, HubId, InstanceId};
+use longhaul_types::{HubId, InstanceId};
 
 use crate::filter::Filter;
 use crate::refusal::Refusal;
@@ -36,7 +36,6 @@ pub(crate) async fn search(
     beyond: Option<TimePosition>,
     limit: usize,
 ) -> Result<Found, Refusal> {
-    check_supported(router, wanted)?;
     let homes = router.all();
     let share = share_of(limit, homes.len());
     let asked = homes
@@ -65,19 +64,6 @@ pub(crate) async fn search(
         }
     }
     Ok(merge(pages, wanted.order, direction, limit))
-}
-
-/// Rejects a search that some node of the cluster cannot run yet.
-fn check_supported(router: &Router, wanted: &InstanceSearch) -> Result<(), Refusal> {
-    if wanted.needs_history() {
-        let required = router.require(Feature::LastErrors);
-        required.map_err(|it| {
-            Refusal::from(it)
-                .about("q")
-                .hint("until then, leave out the term `last-error`")
-        })?;
-    }
-    Ok(())
 }
 
 /// Returns for each partition how many further matches of it can be among the first `limit`.
@@ -145,7 +131,6 @@ pub(crate) async fn only(
     id: &InstanceId,
     wanted: &InstanceSearch,
 ) -> Result<Option<InstanceView>, Refusal> {
-    check_supported(router, wanted)?;
     let key = InstanceKey::new(wanted.hub, id.clone());
     let client = router.client(&key);
     let Some(view) = client.view(&key).await?.filter(|it| wanted.admits_view(it)) else {

@@ -478,7 +478,7 @@ impl Dashboard {
     }
 
     /// Returns the number of instances of a task hub by status, cached for one second. If the count is slow twice in a
-    /// row, it is cached for 50 times its duration, because nodes of earlier releases search all instances for it.
+    /// row, it is cached for 50 times its duration.
     pub(crate) async fn counts(&self, hub: HubId) -> Result<StatusCounts, Refusal> {
         let count = async {
             let as_of = self.now();

@@ -76,7 +76,7 @@ pub(crate) fn summarize(
     );
     Versions {
         as_of,
-        summary: Some(summary),
+        summary,
         items,
         complete,
         incomplete_because,
@@ -275,7 +275,7 @@ mod tests {
                 vec![worker("Order", &["1"])],
             );
             assert_eq!((found.complete, found.items[0].state), (false, Unknown));
-            let summary = found.summary.expect("present");
+            let summary = found.summary;
             assert_eq!(
                 (summary.complete, summary.versions[0].state),
                 (false, Unknown)

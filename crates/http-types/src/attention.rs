@@ -36,13 +36,13 @@ pub struct AttentionGroup {
     /// The reason as text, such as `no worker accepts Charge`.
     pub text: String,
     /// `text`, split into parts. Display these instead, because the text can contain user-supplied
-    /// values. Absent before release 0.4.
+    /// values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub text_parts: Phrase,
     /// How to unblock these instances.
     pub remedy: String,
     /// `remedy`, split into parts. Display these instead, because the text can contain
-    /// user-supplied values. Absent before release 0.4.
+    /// user-supplied values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub remedy_parts: Phrase,
     /// Number of instances.

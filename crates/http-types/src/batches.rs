@@ -129,7 +129,7 @@ pub struct BatchPlan {
     /// Listed IDs that match no instance. Absent if there are none.
     #[serde(rename = "notFound", default, skip_serializing_if = "Vec::is_empty")]
     pub not_found: Vec<String>,
-    /// For `rewind`: the steps that would run again, and warnings. Absent before release 0.5.
+    /// For `rewind`: the steps that would run again, and warnings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rewinds: Option<BatchRewinds>,
 }

@@ -194,7 +194,7 @@ pub struct Error {
     /// How to solve the problem.
     pub hint: Option<String>,
     /// `hint`, split into parts. Display these instead, because the text can contain user-supplied
-    /// values. Absent before release 0.4.
+    /// values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub hint_parts: Phrase,
     /// Name of the parameter or field that caused the error.

@@ -97,7 +97,6 @@ finding_kinds! {
     BackupNotShared: "backup-not-shared", Never;
     BackupDiverged: "backup-diverged", Never;
     BackupNotExpiring: "backup-not-expiring", Never;
-    BackupWaitsForUpgrade: "backup-waits-for-upgrade", Never;
     PromotionUnrecorded: "promotion-unrecorded", Never;
 
     // Applications
@@ -133,8 +132,6 @@ finding_kinds! {
     PlacesDeadlocked: "places-deadlocked", Never;
     ActivitiesOrphaned: "activities-orphaned", Never;
     PausedForLong: "paused-for-long", Never;
-    EntityRateLimit: "entity-rate-limit", Never;
-    LegacyTenantName: "legacy-tenant-name", Never;
     UnknownTaskQueue: "unknown-task-queue", Never;
 }
 

@@ -39,15 +39,14 @@ pub struct HistoryEvent {
     /// Time of the event.
     pub timestamp: Option<Time>,
     /// Time at which a worker received the activity, set on the result event. Absent if unknown,
-    /// for example for activities that finished under an earlier release.
+    /// for example in old histories.
     pub started_at: Option<Time>,
     /// `true` if a worker may have received the activity before `startedAt`, in which case not all
     /// of the time until then was queue time.
     pub redelivered: Option<bool>,
-    /// ID of the worker that sent the activity's result, or its IP address if it sent no ID. Absent
-    /// before release 0.4.
+    /// ID of the worker that sent the activity's result, or its IP address if it sent no ID. Absent if it was not recorded.
     pub worker: Option<String>,
-    /// The activity's task queue, set on the result event. Absent before release 0.4.
+    /// The activity's task queue, set on the result event. Absent if it was not recorded.
     pub queue: Option<String>,
     /// Type of the event.
     #[serde(rename = "type")]

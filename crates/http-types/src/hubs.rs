@@ -22,7 +22,6 @@ pub struct HubSummary {
     /// complete too many times in a row.
     pub parked: u64,
     /// Number of work items held back by a limit or a pause, which `queued` does not include.
-    /// Absent before release 0.4.
     #[serde(default)]
     pub held: u64,
     /// Number of connected worker streams.
@@ -39,10 +38,10 @@ pub struct Hub {
     pub summary: HubSummary,
     /// How long finished instances are kept.
     pub retention: Retention,
-    /// Maximum size of one payload in this task hub. Earlier server releases omit this field.
+    /// Maximum size of one payload in this task hub.
     #[serde(rename = "payloadBytes", skip_serializing_if = "Option::is_none")]
     pub payload_bytes: Option<u64>,
-    /// How the task hub handles work that the deployed code cannot run. Absent before release 0.5.
+    /// How the task hub handles work that the deployed code cannot run.
     #[serde(rename = "onCodeMismatch", skip_serializing_if = "Option::is_none")]
     pub on_code_mismatch: Option<OnCodeMismatch>,
     /// `true` if `onCodeMismatch` was set for this task hub. Absent if it comes from the nodes' configuration.

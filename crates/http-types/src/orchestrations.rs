@@ -255,15 +255,14 @@ pub struct Actions {
     pub restart: ActionPermit,
     /// Rewind the failed instance to the state before its failure.
     pub rewind: ActionPermit,
-    /// Rewind the failed, completed or terminated instance with `reopen`. Absent before release 0.5.
+    /// Rewind the failed, completed or terminated instance with `reopen`.
     #[serde(default)]
     pub reopen: ActionPermit,
     /// Send an external event to the instance.
     pub raise_event: ActionPermit,
     /// Delete the finished instance.
     pub purge: ActionPermit,
-    /// Skip the delay before a step's next attempt, or offer parked work to workers. Absent before
-    /// release 0.4.
+    /// Skip the delay before a step's next attempt, or offer parked work to workers.
     #[serde(default)]
     pub retry: ActionPermit,
 }

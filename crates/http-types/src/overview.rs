@@ -19,7 +19,7 @@ pub struct Overview {
     pub now: OverviewPoint,
     /// Metrics over the requested period.
     pub series: Series,
-    /// Latencies of all work items in `series`. Absent before release 0.5.
+    /// Latencies of all work items in `series`.
     pub latencies: Option<Latencies>,
     /// Orchestrations and activities with the most failures in the requested period, at most 10.
     pub failing: Vec<FailingName>,
@@ -245,13 +245,13 @@ pub struct Finding {
     /// Description of the problem.
     pub what: String,
     /// `what`, split into parts. Display these instead, because the text can contain user-supplied
-    /// values. Absent before release 0.4.
+    /// values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub what_parts: Phrase,
     /// How to solve the problem.
     pub advice: String,
     /// `advice`, split into parts. Display these instead, because the text can contain
-    /// user-supplied values. Absent before release 0.4.
+    /// user-supplied values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub advice_parts: Phrase,
     /// Name of the affected task hub; absent for a cluster-level problem.

@@ -130,7 +130,7 @@ impl Phrase {
         Self(parts.collect())
     }
 
-    /// Returns this phrase, or the plain text that came with it if it is empty, because releases before 0.4 send no parts.
+    /// Returns this phrase, or the plain text that came with it if it is empty, because parts are optional in the API.
     /// Nothing in such a text counts as a command.
     #[must_use]
     pub fn or_plain(&self, plain: &str) -> Self {

@@ -162,7 +162,7 @@ pub struct QueuesRequest {
     /// that they match.
     #[serde(default)]
     pub prune: bool,
-    /// Whether `prune` also deletes paused task queues. Not supported before release 0.4.
+    /// Whether `prune` also deletes paused task queues.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prune_paused: bool,
     /// Whether to validate and list the changes without applying them.
@@ -180,7 +180,7 @@ pub struct QueuesChanged {
     pub changed: Vec<String>,
     /// Names of the task queues that were deleted.
     pub deleted: Vec<String>,
-    /// Paused task queues that `prune` kept, so the request was not fully applied. Absent if there are none, and before release 0.5.
+    /// Paused task queues that `prune` kept, so the request was not fully applied. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub spared: Vec<String>,
     /// Partitions whose leaders did not confirm the change within 5 seconds. The change is still
@@ -189,7 +189,7 @@ pub struct QueuesChanged {
     /// Possibly unintended effects of the change.
     pub notes: Vec<String>,
     /// Each entry of `notes`, split into parts. Display these instead, because notes can contain
-    /// user-supplied text. Absent before release 0.4.
+    /// user-supplied text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub note_parts: Vec<Phrase>,
 }

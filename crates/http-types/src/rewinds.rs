@@ -74,9 +74,9 @@ pub struct RewoundActivity {
     pub name: String,
     /// Its number among the calls with this name, starting at 1. The attempts of a retry policy are one call.
     pub call: Option<u32>,
-    /// Outcome before the rewind. Absent before release 0.5.
+    /// Outcome before the rewind.
     pub outcome: Option<RewoundOutcome>,
-    /// Condition under which it runs again. Absent before release 0.5.
+    /// Condition under which it runs again.
     pub condition: Option<RewindCondition>,
     /// Version of the activity.
     pub version: Option<String>,
@@ -102,7 +102,7 @@ pub struct RewoundChild {
     pub parent_id: Option<String>,
     /// Beginning of the error message, if it failed.
     pub failure: Option<String>,
-    /// Condition under which it runs again. Absent before release 0.5.
+    /// Condition under which it runs again.
     pub condition: Option<RewindCondition>,
     /// Why the sub-orchestration restarts from the beginning, such as `it was purged`. In that
     /// case, its successful steps also run again. Absent if it resumes where it stopped.

@@ -205,8 +205,7 @@ pub enum ScheduleOperation {
 pub struct ScheduleChange {
     /// ID of the entity that stores the schedule.
     pub instance_id: String,
-    /// Outcome of the change. Absent before release 0.5.
-    #[serde(default)]
+    /// Outcome of the change.
     pub outcome: ScheduleOutcome,
     /// Why the change was rejected, or what it is waiting for.
     pub reason: Option<String>,
@@ -218,11 +217,10 @@ pub struct ScheduleChange {
 }
 
 /// The outcome of a change to a schedule.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ScheduleOutcome {
     /// The change is stored durably and will be processed later.
-    #[default]
     Queued,
     /// The change has taken effect.
     Applied,

@@ -92,10 +92,9 @@ pub struct Attempt {
     pub ended_at: Option<Time>,
     /// Beginning of the innermost error, if the attempt failed.
     pub failure: Option<String>,
-    /// ID of the worker that sent the activity's result, or its IP address if it sent no ID. Absent
-    /// before release 0.4.
+    /// ID of the worker that sent the activity's result, or its IP address if it sent no ID. Absent if it was not recorded.
     pub worker: Option<String>,
-    /// Task queue of the activity. Absent before release 0.4.
+    /// Task queue of the activity. Absent if it was not recorded.
     pub queue: Option<String>,
     /// ID of the sub-orchestration or entity.
     pub instance_id: Option<String>,

@@ -23,8 +23,8 @@ pub struct Versions {
     pub incomplete_because: Option<String>,
     /// IDs of the nodes that did not respond. Their workers are not included.
     pub unreachable_nodes: Vec<u64>,
-    /// The state of each version as a whole. Absent before release 0.5.
-    pub summary: Option<VersionSummary>,
+    /// The state of each version as a whole.
+    pub summary: VersionSummary,
 }
 
 /// The remaining work of each version, across all orchestrations and activities. If the request

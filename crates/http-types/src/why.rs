@@ -16,7 +16,7 @@ pub struct Why {
     /// The most important reason as text.
     pub summary: String,
     /// `summary`, split into parts. Display these instead, because the text can contain
-    /// user-supplied values. Absent before release 0.4.
+    /// user-supplied values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub summary_parts: Phrase,
     /// Whether the instance or entity is waiting: it has not finished, and no worker is running
@@ -32,7 +32,7 @@ pub struct Why {
     /// The chain of instances and entities that are waiting for each other or failed together, from
     /// this one to the root cause; absent if the cause is in this one.
     pub chain: Option<Vec<ChainLink>>,
-    /// The step where the instance's failure originated, at any depth. Absent before release 0.4.
+    /// The step where the instance's failure originated, at any depth.
     pub failed_step: Option<FailedStep>,
     /// Steps in parallel branches that failed with other errors, at any depth. Lists one step for each
     /// combination of step name and error, and at most 20. Absent if there are none.
@@ -49,15 +49,15 @@ pub struct ChainLink {
     pub instance_id: String,
     /// `orchestration` or `entity`.
     pub kind: WorkKind,
-    /// Name of the orchestration or entity. Absent before release 0.4.
+    /// Name of the orchestration or entity.
     pub name: Option<String>,
     /// Why this instance or entity is waiting or has failed.
     pub text: String,
     /// `text`, split into parts. Display these instead, because the text can contain user-supplied
-    /// values. Absent before release 0.4.
+    /// values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub text_parts: Phrase,
-    /// How to unblock this instance or entity, if it is the root cause. Absent before release 0.4.
+    /// How to unblock this instance or entity, if it is the root cause.
     pub advice: Option<String>,
     /// `advice`, split into parts. Display these instead, because the text can contain
     /// user-supplied values.
@@ -65,8 +65,7 @@ pub struct ChainLink {
     pub advice_parts: Phrase,
     /// Kind of work item, if the wait is because no worker accepts it.
     pub work: Option<WorkKind>,
-    /// The most important reason, if this link is the root cause of a wait. Absent before release
-    /// 0.4.
+    /// The most important reason, if this link is the root cause of a wait.
     pub reason: Option<Reason>,
 }
 
@@ -92,13 +91,13 @@ pub struct Reason {
     /// Human-readable reason.
     pub text: String,
     /// `text`, split into parts. Display these instead, because the text can contain user-supplied
-    /// values. Absent before release 0.4.
+    /// values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub text_parts: Phrase,
     /// How to unblock the instance or entity.
     pub advice: Option<String>,
     /// `advice`, split into parts. Display these instead, because the text can contain
-    /// user-supplied values. Absent before release 0.4.
+    /// user-supplied values.
     #[serde(default, skip_serializing_if = "Phrase::is_empty")]
     pub advice_parts: Phrase,
     /// Kind of awaited work item.

@@ -45,8 +45,7 @@ pub struct Worker {
     /// worker is disconnecting.
     pub draining: Option<bool>,
     /// Number of the worker's activities that failed in the last hour, if it is among the 20
-    /// workers with the most failures. Workers without an ID are counted by IP address. Absent
-    /// before release 0.4.
+    /// workers with the most failures. Workers without an ID are counted by IP address.
     pub failures: Option<u64>,
 }
 
@@ -201,7 +200,7 @@ pub struct Load {
     /// Number of work items that workers currently hold.
     pub active: u64,
     /// Average number of work items that workers held during the last 10 to 20 seconds and have
-    /// since finished; at least 1 if there were any. Absent before release 0.4.
+    /// since finished; at least 1 if there were any.
     #[serde(default)]
     pub recent: u64,
     /// The metric to scale on: the sum of `pending` and `active`, or `recent` if that is greater.

@@ -336,7 +336,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         let has_rate = self
             .queues
             .get(&account.queue)
-            .is_some_and(|it| it.effective().has_rate_for(&account.tenant));
+            .is_some_and(|it| it.definition.has_rate_for(&account.tenant));
         Permitted {
             class,
             item: permit.item,

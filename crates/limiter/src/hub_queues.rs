@@ -20,12 +20,10 @@ pub const QUEUES_MAX: usize = 10_000;
 pub struct Queue {
     /// Its name.
     pub name: QueueName,
-    /// Its settings as stored. Use [`Queue::effective`] to look up a tenant.
+    /// Its settings.
     pub definition: Definition,
     /// Whether it or one of its tenants has a limit for instances.
     pub counts_instances: bool,
-    /// The effective settings, if legacy tenant names make them differ from the stored ones.
-    resolved: Option<Box<Definition>>,
 }
 
 /// The task queues of a task hub.
@@ -54,16 +52,9 @@ impl Queue {
     fn new(name: QueueName, definition: Definition) -> Arc<Self> {
         Arc::new(Self {
             counts_instances: definition.counts_instances(),
-            resolved: definition.with_legacy_tenants(&name).map(Box::new),
             name,
             definition,
         })
-    }
-
-    /// Returns its settings, including those that tenants inherit from [legacy names](Definition::legacy_tenants).
-    #[must_use]
-    pub fn effective(&self) -> &Definition {
-        self.resolved.as_deref().unwrap_or(&self.definition)
     }
 
     /// Returns whether both put all work into the same places.
@@ -235,6 +226,13 @@ impl HubQueues {
             definition
                 .check()
                 .map_err(|it| Invalid::new(it.field, format!("task queue {name}: {it}")))?;
+            if let Some((written, tenant)) = definition.entity_prefixed_tenants(name).next() {
+                let reason = format!(
+                    "task queue {name}: no work belongs to the tenant {written}, because an entity's tenant is the prefix of \
+                     its key; use {tenant} instead"
+                );
+                return Err(Invalid::new("tenants", reason));
+            }
         }
         let all = Vec::from_iter(kept.chain(new));
         if all.len() > QUEUES_PER_HUB_MAX {

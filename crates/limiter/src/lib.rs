@@ -17,9 +17,9 @@
 //! 6. A leader drops its unused permits when it opens a session, and ignores answers of earlier ones.
 
 mod definition;
+mod entity_tenants;
 mod gate;
 mod hub_queues;
-mod legacy_tenants;
 mod limiter;
 mod protocol;
 mod selection;

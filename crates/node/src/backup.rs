@@ -44,7 +44,7 @@ use longhaul_bucket::Bucket;
 use longhaul_config::Config;
 use longhaul_partition::{Clock, Partition};
 use longhaul_recovery::Diverged;
-use longhaul_types::{Feature, NeedsUpgrade, PartitionId};
+use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
@@ -101,8 +101,8 @@ struct Shared {
     must_describe: AtomicBool,
     /// Whether `promoted.json` waits to be written for the cluster that this one has taken over from.
     owes_promotion: AtomicBool,
-    /// When all nodes were seen to run this release.
-    began: Mutex<Option<Instant>>,
+    /// When the uploads began.
+    began: Instant,
     /// Size of the log that is kept only for the backup, and its present limit.
     held_bytes: AtomicU64,
     held_bytes_max: AtomicU64,
@@ -156,7 +156,7 @@ impl ContinuousBackup {
             forbidden_deletion: Mutex::default(),
             must_describe: AtomicBool::new(true),
             owes_promotion: AtomicBool::new(false),
-            began: Mutex::default(),
+            began: Instant::now(),
             held_bytes: AtomicU64::new(0),
             held_bytes_max: AtomicU64::new(config.backup.log_max.0),
             stored: Mutex::default(),
@@ -175,17 +175,14 @@ impl ContinuousBackup {
         let expiry = expiry::run(shared.clone(), node.meta.clone(), node.id());
         let promotion =
             promotion::watch(shared.clone(), node.partitions.clone(), node.seal.clone());
-        let (mut catalog, began) = (node.catalog.clone(), shared.clone());
-        let uploading = async move {
-            let is_upgraded = catalog.wait_for(|it| it.level().has(Feature::ContinuousBackup));
-            if is_upgraded.await.is_ok() {
-                *began.began.lock() = Some(Instant::now());
-                tokio::join!(promotion, versions.record_all(), log, bases, expiry);
-            }
-        };
-        let checking = check(&shared, node, data, reported);
+        let last = LastCheck::load(data.last_check_file(), node.files.blocking, &shared);
+        let exchange = exchange::run(shared.clone(), node.meta.clone(), last);
+        let checker = Box::pin(checker::run(shared.clone(), node.meta.clone(), reported));
         let jobs = tokio::spawn(async move {
-            tokio::join!(checking, held, telling, uploading);
+            let versions = versions.record_all();
+            tokio::join!(
+                exchange, checker, held, telling, promotion, versions, log, bases, expiry
+            );
         });
         (Self(shared), AbortOnDropHandle::new(jobs))
     }
@@ -194,11 +191,8 @@ impl ContinuousBackup {
     /// their logs.
     ///
     /// # Errors
-    /// The bucket cannot be written, or uploading has not begun.
+    /// The bucket cannot be written.
     pub async fn upload_now(&self) -> Result<(), String> {
-        if self.0.began.lock().is_none() {
-            return Err(NeedsUpgrade(Feature::ContinuousBackup).to_string());
-        }
         let (request, outcome) = oneshot::channel();
         // If the job has ended, it drops the request.
         drop(self.0.requests.send(request).await);
@@ -218,32 +212,6 @@ impl ContinuousBackup {
     #[must_use]
     pub fn bucket(&self) -> &Bucket {
         &self.0.bucket
-    }
-}
-
-/// Runs the exchange, and the checker once all nodes have one.
-fn check(
-    shared: &Arc<Shared>,
-    node: &Node,
-    data: &DataDir,
-    reports: mpsc::Receiver<Reported>,
-) -> impl Future<Output = ()> + use<> {
-    let last = LastCheck::load(data.last_check_file(), node.files.blocking, shared);
-    let exchange = exchange::run(shared.clone(), node.meta.clone(), last);
-    let checker = Box::pin(checker::run(shared.clone(), node.meta.clone(), reports));
-    let (shared, mut catalog) = (shared.clone(), node.catalog.clone());
-    let checking = async move {
-        if catalog
-            .wait_for(|it| it.level().has(Feature::CheckedBackup))
-            .await
-            .is_ok()
-        {
-            shared.exchange.lock().is_enabled = true;
-            checker.await;
-        }
-    };
-    async move {
-        tokio::join!(exchange, checking);
     }
 }
 

@@ -135,11 +135,6 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
             .unwritten,
         node_commands_bytes_max: bytes(memory.messages),
         node_waiting_bytes_max: bytes(memory.waiting),
-        // Only `auto` grows during an upgrade.
-        node_waiting_upgrade_bytes: match config.memory.waiting.set() {
-            Some(_) => 0,
-            None => bytes(memory.waiting),
-        },
         checkpoint_interval: config.storage.checkpoint_interval,
         // The oldest base can be that old.
         tombstone_delay: (config.backup.url.0.as_ref()).map_or(usual.tombstone_delay, |_| {
@@ -148,7 +143,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         turn_lease_max: config.work_items.orchestration_lease_max,
         turn_patience: config.work_items.orchestration_patience,
         // Raised when the catalog says that all nodes support a later one.
-        level: FeatureLevel::default(),
+        level: FeatureLevel::BASELINE,
         activity_lease_max: config.work_items.activity_lease_max,
         entity_lease_max: config.work_items.entity_lease_max,
         history_events_max: config.limits.history_events.into(),
@@ -205,7 +200,6 @@ pub(crate) fn storage_config(
         background_jobs: background_jobs(config.storage.background_jobs, cores, memory.limit),
         open_files_max: Shares::of_process().database_files,
         first_partitions,
-        level: FeatureLevel::default(),
         automatic_blob_gc: false,
     }
 }

@@ -1,6 +1,6 @@
 //! Opens the write-ahead log and the state in a data directory.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -8,7 +8,6 @@ use longhaul_config::Config;
 use longhaul_peer::Identity;
 use longhaul_replication::BlockingThread;
 use longhaul_storage::Store;
-use longhaul_types::{Feature, FeatureLevel};
 use longhaul_wal::Wal;
 
 use crate::component_configs::{storage_config, wal_config};
@@ -69,7 +68,7 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Opens the log and the state, or creates them. With a `readiness` that shows it, waits while the disk is full.
+    /// Opens the log and the state, or creates them. The directory must have the baseline format or a later one. With a `readiness` that shows it, waits while the disk is full.
     pub(crate) async fn open(
         config: &Config,
         data: &DataDir,
@@ -84,11 +83,8 @@ impl Files {
             node_id: identity.node.0,
         };
         let open_log = move || Ok(disk.open_log(wal_config.clone(), owner)?);
-        let (disk, level) = (machine.disk.clone(), data.identity().level());
-        let storage = longhaul_storage::Config {
-            level,
-            ..storage_config(config, &machine.memory, member.first_partitions())
-        };
+        let disk = machine.disk.clone();
+        let storage = storage_config(config, &machine.memory, member.first_partitions());
         let (dir, has_log) = (data.state_dir(), data.identity().has_log);
         let open_store = move || {
             let store = disk.open_store(&dir, &storage)?;
@@ -108,21 +104,11 @@ impl Files {
                 blocking.run(open_store).await?,
             ),
         };
-        let wal: Wal = wal?;
-        allow_log_level(&wal, level);
         Ok(Self {
-            wal: Arc::new(wal),
+            wal: Arc::new(wal?),
             store: store?,
             blocking,
         })
-    }
-
-    /// Returns a handle that does not keep the files open.
-    pub(crate) fn downgrade(&self) -> WeakFiles {
-        WeakFiles {
-            wal: Arc::downgrade(&self.wal),
-            store: Arc::downgrade(&self.store),
-        }
     }
 
     /// Returns whether writes wait for free disk space.
@@ -152,30 +138,6 @@ impl Files {
             self.blocking.run(move || wal.close()).await??;
         }
         Ok(())
-    }
-}
-
-/// A handle to [`Files`] that does not keep them open.
-pub(crate) struct WeakFiles {
-    wal: Weak<Wal>,
-    store: Weak<dyn Store>,
-}
-
-impl WeakFiles {
-    /// Lets the log and the store write the file formats of `level`. The data directory must already have the matching format.
-    pub(crate) fn allow_level(&self, level: FeatureLevel) {
-        if let Some(wal) = self.wal.upgrade() {
-            allow_log_level(&wal, level);
-        }
-        if let Some(store) = self.store.upgrade() {
-            store.allow_level(level);
-        }
-    }
-}
-
-fn allow_log_level(wal: &Wal, level: FeatureLevel) {
-    if level.has(Feature::CompressedLog) {
-        wal.allow_compression();
     }
 }
 

@@ -28,7 +28,7 @@ pub fn finding(
     finding
 }
 
-/// Returns the description of a finding, also of one that a node of an earlier release has reported.
+/// Returns the description of a finding.
 #[must_use]
 pub fn what(finding: &wire::Finding) -> Phrase {
     Phrase::received(&finding.what_parts).or_plain(&finding.what)

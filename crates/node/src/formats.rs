@@ -16,8 +16,11 @@ pub struct Formats {
 }
 
 impl Formats {
-    /// The formats of releases 0.1 and 0.2, with which a new directory begins.
+    /// The oldest formats that can be read.
     pub(crate) const OLDEST: Self = Self::new(FeatureLevel::V0_2, 2, OLDEST_ROWS_FORMAT);
+
+    /// The formats of the previous release. A new directory begins with them, and an older one is converted to them.
+    pub(crate) const BASELINE: Self = Self::new(FeatureLevel::V0_5, 5, 4);
 
     /// The formats of this build.
     pub(crate) const NEWEST: Self = Self::new(FeatureLevel::V0_6, 6, ROWS_FORMAT);
@@ -26,7 +29,7 @@ impl Formats {
         Self::OLDEST,
         Self::new(FeatureLevel::V0_3, 3, 2),
         Self::new(FeatureLevel::V0_4, 4, 3),
-        Self::new(FeatureLevel::V0_5, 5, 4),
+        Self::BASELINE,
         Self::NEWEST,
     ];
 
@@ -47,11 +50,6 @@ impl Formats {
     /// Returns the formats of a cluster whose backups have rows of this format.
     pub(crate) fn with_rows(rows: u32) -> Self {
         Self::newest_that(|it| it.rows <= rows)
-    }
-
-    /// Returns the formats that belong to a data directory format.
-    pub(crate) fn with_directory(directory: u32) -> Self {
-        Self::newest_that(|it| it.directory <= directory)
     }
 
     /// Returns the formats that a cluster with these formats has after applying `commands` to its catalog.
@@ -84,7 +82,6 @@ mod tests {
             let formats = Formats::new(level, directory, rows);
             assert_eq!(Formats::at(level), formats);
             assert_eq!(Formats::with_rows(rows), formats);
-            assert_eq!(Formats::with_directory(directory), formats);
         }
     }
 
@@ -92,5 +89,6 @@ mod tests {
     #[test]
     fn the_current_level_has_formats_of_its_own() {
         assert_eq!(Formats::NEWEST.level, FeatureLevel::CURRENT);
+        assert_eq!(Formats::BASELINE.level, FeatureLevel::BASELINE);
     }
 }

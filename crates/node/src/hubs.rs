@@ -26,9 +26,7 @@ use futures::future::BoxFuture;
 use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Refusal, Reply};
 use longhaul_config::Retention;
 use longhaul_types::limits::HUBS_MAX;
-use longhaul_types::{
-    Feature, HubId, HubName, NeedsUpgrade, RetentionAges, RetentionPolicy, RetentionRules,
-};
+use longhaul_types::{HubId, HubName, RetentionAges, RetentionPolicy, RetentionRules};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -85,9 +83,6 @@ pub enum HubError {
         /// The name of the new hub.
         name: HubName,
     },
-    /// Some nodes may run a release that does not know the change. Nothing has changed.
-    #[error("{0}; `longhaul cluster health` names the release of each node")]
-    Upgrading(NeedsUpgrade),
     /// The cluster has as many task queues as it can have. Nothing has changed.
     #[error(
         "a cluster has at most {} task queues; tenants divide the work of one",
@@ -225,7 +220,6 @@ impl HubRegistry {
     /// # Errors
     /// [`HubError`].
     pub async fn set(&self, name: &HubName, setting: HubSetting) -> Result<(), HubError> {
-        self.require(setting.feature()).await?;
         self.decide(name, Command::SetHub(name.clone(), setting))
             .await?;
         let seen = self.seen(|catalog| {
@@ -236,14 +230,6 @@ impl HubRegistry {
         tokio::time::timeout(CATALOG_TIMEOUT, seen)
             .await
             .unwrap_or(Ok(()))
-    }
-
-    /// Fails unless the catalog shows that all nodes have a feature.
-    async fn require(&self, feature: Feature) -> Result<(), HubError> {
-        // A cluster that has just been formed or upgraded records its level within a second.
-        let upgraded = self.seen(|catalog| catalog.level().has(feature));
-        let upgraded = tokio::time::timeout(CATALOG_TIMEOUT, upgraded).await;
-        upgraded.map_err(|_| HubError::Upgrading(NeedsUpgrade(feature)))?
     }
 
     /// Returns the settings that the hub called `name` has of its own.

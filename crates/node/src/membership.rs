@@ -19,7 +19,7 @@ use longhaul_config::ListenAddress;
 use longhaul_partition::Randomness;
 use longhaul_peer::{AddressBook, ClusterId, Identity, Links, RelayedLinks, Versions};
 use longhaul_replication::{GroupLog, Network, NodeId};
-use longhaul_types::{PartitionCount, PartitionId};
+use longhaul_types::{FeatureLevel, PartitionCount, PartitionId, Release};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -81,13 +81,6 @@ pub(crate) async fn become_member(
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
     let settled = port.settle(&formation).await?;
     drop(logging);
-    let speaks = Versions::of(config.node.compatible_with);
-    if data.has_used_newer(speaks.newest)? {
-        tracing::warn!(
-            compatible_with = %config.node.compatible_with,
-            "this node has already run with features that the release in node.compatible_with lacks, so that release may be unable to read its data"
-        );
-    }
     data.become_member(Membership {
         cluster_id: settled.cluster_id,
         node: settled.node_id,
@@ -99,7 +92,7 @@ pub(crate) async fn become_member(
         node: settled.node_id,
         incarnation: data.identity().incarnation,
         process: u64::from_be_bytes(process),
-        speaks,
+        speaks: Versions::of(config.node.compatible_with),
     };
     let member = Member {
         identity,
@@ -121,6 +114,17 @@ impl Member {
             .as_ref()
             .filter(|it| it.nodes.len() <= it.spec.replicas.into());
         small.map_or(0, |it| it.spec.partitions.get())
+    }
+
+    /// Returns the other nodes that are known before the meta group starts, and lets links reach them. `stored` is the catalog on
+    /// the disk.
+    pub(crate) fn locate_others(&self, stored: Option<&Catalog>) -> BTreeSet<NodeId> {
+        let mut known = addresses::known(&self.formation, stored);
+        known.remove(&self.identity.node);
+        for (node, address) in &known {
+            self.addresses.set(*node, Some(address.to_string()));
+        }
+        known.into_keys().collect()
     }
 
     /// Creates the links with other nodes, and the network of Raft groups over them.
@@ -287,18 +291,28 @@ pub(crate) async fn placed(
     }
 }
 
-/// Waits until this node has a copy of the catalog. Returns the copy and all its changes.
+/// Waits until this node has a copy of the catalog at the baseline level or a later one. Returns the copy and all its changes.
 pub(crate) async fn first_catalog(meta: &Meta) -> anyhow::Result<watch::Receiver<Arc<Catalog>>> {
     let mut copy = meta.catalog();
+    let is_usable = |it: &Option<Arc<Catalog>>| {
+        it.as_ref()
+            .is_some_and(|it| it.level() >= FeatureLevel::BASELINE)
+    };
     let first = loop {
-        let arrived = tokio::time::timeout(LOG_INTERVAL, copy.wait_for(Option::is_some)).await;
+        let arrived = tokio::time::timeout(LOG_INTERVAL, copy.wait_for(is_usable)).await;
         match arrived {
             Ok(arrived) => {
                 break arrived
                     .context("the catalog's replica has stopped")?
                     .clone();
             }
-            Err(_) => tracing::warn!("waiting for a majority of the cluster's first nodes"),
+            Err(_) if meta.status().leader.is_none() => {
+                tracing::warn!("waiting for a majority of the cluster's first nodes");
+            }
+            Err(_) => tracing::warn!(
+                "waiting for the cluster to finish its upgrade to {}; start the nodes that are down",
+                Release::V0_5
+            ),
         }
     };
     let (sender, catalog) = watch::channel(first.expect("just seen"));
@@ -351,6 +365,7 @@ pub(crate) fn replicas(catalog: &watch::Receiver<Arc<Catalog>>) -> longhaul_rout
 }
 
 /// Proposes changes of task hubs to the meta group, and reads them from the catalog.
+#[derive(Clone)]
 pub(crate) struct CatalogDecisions {
     meta: Meta,
     catalog: watch::Receiver<Arc<Catalog>>,

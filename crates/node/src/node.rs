@@ -39,7 +39,7 @@ use crate::seal::KnownSeal;
 use crate::second_cluster::SecondCluster;
 use crate::storage_health::StorageHealth;
 use crate::strangers::Strangers;
-use crate::upgrade;
+use crate::upgrade::{conversion, finalization, tenants};
 
 /// How long the start waits for other nodes, to create the configured task hubs.
 const HUBS_TIMEOUT: Duration = Duration::from_secs(15);
@@ -126,10 +126,12 @@ impl Node {
             let spec = membership::cluster_spec(config, &*machine.randomness)?;
             let (member, port) =
                 membership::become_member(config, data, endpoints, spec, machine).await?;
+            let connections = member.connect(port, &setup.components)?;
+            conversion::convert(data, &member, &*connections.links).await?;
+            finalization::note_release(config, data)?;
             let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
             check_log(&files.wal)?;
             data.note_log()?;
-            let connections = member.connect(port, &setup.components)?;
             // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
             tokio::select! {
                 node = Self::start_groups(&setup, data, member, files.clone(), connections) => node,
@@ -159,8 +161,9 @@ impl Node {
             hosting: Arc::new(led.clone()),
         };
         let meta = member.join_meta(components, data, parts, machine).await?;
-        let mut catalog = membership::first_catalog(&meta).await?;
         let Connections { links, network } = connections;
+        let mut catalog =
+            conversion::unless_older(&*links, membership::first_catalog(&meta)).await??;
 
         if member.among_others {
             machine.clock.wait_for_others();
@@ -189,17 +192,13 @@ impl Node {
             .task_queues()
             .set_transport((components.limiter_transport)(&router));
         led.serve(partitions.clone());
-        let upgrading = upgrade::finish_when_possible(
+        network.probe_awaited(router.awaited_nodes());
+        let upgrading = AbortOnDropHandle::new(tokio::spawn(finalization::run(
             catalog.clone(),
             data.format_raiser(),
-            files.downgrade(),
             partitions.downgrade(),
-            {
-                let awaited = router.awaited_nodes();
-                move || network.ping_only_neighbours(awaited)
-            },
             machine.blocking,
-        );
+        )));
 
         let replicas = setup.replicas(id, &router, &files);
         replicas
@@ -207,9 +206,9 @@ impl Node {
             .await?;
         let following = AbortOnDropHandle::new(tokio::spawn(replicas.follow(catalog.clone())));
         let decisions = CatalogDecisions::new(meta.clone(), catalog.clone());
-        let hubs = hubs(config, &member, decisions).await?;
+        let hubs = hubs(config, &member, decisions.clone()).await?;
         // Without a majority of the meta group, the node uses the catalog on its disk.
-        let newest = tokio::time::timeout(CONFIRMATION_TIMEOUT, meta.read()).await;
+        let newest = tokio::time::timeout(CONFIRMATION_TIMEOUT, tenants::rename(&decisions)).await;
         let newest = newest.ok().and_then(Result::ok);
         drop(confirm_catalog.send(newest.clone()));
         if let Some(newest) = newest {
@@ -251,6 +250,9 @@ impl Node {
         let recording = node.hubs.clone().record_retention(id, setup.sets_retention);
         node.background
             .add(AbortOnDropHandle::new(tokio::spawn(recording)));
+        node.background.add(AbortOnDropHandle::new(tokio::spawn(
+            tenants::keep_renaming(decisions),
+        )));
         if let Some(bucket) = &components.bucket {
             let (backup, jobs) = ContinuousBackup::start(config, bucket, &node, data);
             node.background.add(jobs);

@@ -81,7 +81,6 @@ impl Recovery {
         let mut cut = open_cut(
             &scratch.0,
             catalog.map.first().get().into(),
-            formats,
             config,
             machine,
         )?;

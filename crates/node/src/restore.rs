@@ -36,7 +36,7 @@ use longhaul_storage::records::{Position, decode_partition_row, put_partition_ro
 use longhaul_storage::repartition::repartition;
 use longhaul_storage::rows::RowBatch;
 use longhaul_storage::{Store, keys};
-use longhaul_types::{Feature, FeatureLevel, HubId, HubName, PartitionMap};
+use longhaul_types::{HubId, HubName, PartitionMap};
 
 pub use self::from_bucket::{Replayed, catalog_at};
 pub use self::from_files::{Backup, restore};
@@ -58,7 +58,7 @@ pub struct Contents {
     pub map: PartitionMap,
     /// The task hubs.
     pub hubs: manifest::Hubs,
-    /// The commands that restore keys, lock-outs and settings of task hubs; `None` in backups of releases before 0.3.
+    /// The commands that restore keys, lock-outs and settings of task hubs; `None` if the backup has none.
     pub keys_and_settings: Option<Vec<Command>>,
     pub(crate) replicas: u32,
     pub(crate) rows_format: u32,
@@ -95,8 +95,6 @@ impl Contents {
     /// The name of one is invalid.
     pub fn pause(&mut self, pause: &Pause, is_chosen: fn(&HubName) -> bool) -> anyhow::Result<()> {
         let commands = self.keys_and_settings.get_or_insert_default();
-        // Earlier releases know no pause.
-        commands.push(Command::RaiseProtocol(Feature::TaskQueues.protocol()));
         for hub in &self.hubs.listed {
             let hub = HubName::parse(&hub.name)?;
             let change = Change {
@@ -190,7 +188,6 @@ impl NewCluster<'_> {
             };
             std::fs::rename(dir, to).with_context(|| format!("cannot move {}", dir.display()))?;
         }
-        // The store chooses its file formats by the format of the directory.
         data.raise_format(contents.formats().directory)?;
         let files = Files::open(config, &data, &member, machine, None).await?;
         let (store, node, disk) = (
@@ -198,10 +195,7 @@ impl NewCluster<'_> {
             member.identity.node,
             machine.disk.clone(),
         );
-        let storage = longhaul_storage::Config {
-            level: data.identity().level(),
-            ..storage_config(config, &machine.memory, old.count())
-        };
+        let storage = storage_config(config, &machine.memory, old.count());
         let rows = self.rows;
         let imported = files.blocking.run(move || {
             if !is_divided {
@@ -240,31 +234,23 @@ impl NewCluster<'_> {
 /// Fails if the node has to stay compatible with a release that cannot read these formats.
 pub(crate) fn check_release(formats: Formats, config: &Config) -> anyhow::Result<()> {
     let release = config.node.compatible_with;
-    let or_paused = if release.has(Feature::TaskQueues) {
-        ""
-    } else {
-        ", or because it cannot pause task hubs (restore with --resume)"
-    };
     ensure!(
-        formats.level <= FeatureLevel::of_protocol(release.protocol()),
+        formats.level <= release.level(),
         "release {release} cannot use the backup, because its cluster has finished the upgrade to a later \
-         release{or_paused}; remove node.compatible_with, or restore an on-demand backup from before the upgrade"
+         release; remove node.compatible_with, or restore an on-demand backup from before the upgrade"
     );
     Ok(())
 }
 
 /// Opens the store in `dir` that a replay fills. A new one gets its first `partitions` at once, which is much faster than one by one.
-/// The data directory that receives the store must have at least these `formats`.
 pub(crate) fn open_cut(
     dir: &std::path::Path,
     partitions: u32,
-    formats: Formats,
     config: &Config,
     machine: &Machine,
 ) -> anyhow::Result<Cut> {
     crate::data_dir::create(dir)?;
     let storage = longhaul_storage::Config {
-        level: formats.level,
         // Only a running node schedules garbage collection, but a standby replays indefinitely and flushes every few seconds.
         automatic_blob_gc: true,
         ..storage_config(config, &machine.memory, partitions.try_into()?)
@@ -427,10 +413,6 @@ mod tests {
     #[test]
     fn a_node_that_must_stay_compatible_restores_only_rows_that_its_release_reads() {
         for (release, reads) in [
-            (Release::V0_1, [true, false, false, false, false]),
-            (Release::V0_2, [true, false, false, false, false]),
-            (Release::V0_3, [true, true, false, false, false]),
-            (Release::V0_4, [true, true, true, false, false]),
             (Release::V0_5, [true, true, true, true, false]),
             (Release::Current, [true, true, true, true, true]),
         ] {
@@ -442,22 +424,19 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_comes_after_the_restored_settings_and_excludes_earlier_releases() {
+    fn a_pause_comes_after_the_restored_settings() {
         let pause = Pause {
             since: 100,
             reason: "restored".to_owned(),
         };
-        let pausing = [
-            Command::RaiseProtocol(Feature::TaskQueues.protocol()),
-            Command::ChangeQueues {
-                hub: name("Orders"),
-                base: None,
-                change: Change {
-                    pause: Some(Some(pause.clone())),
-                    ..Change::default()
-                },
+        let pausing = [Command::ChangeQueues {
+            hub: name("Orders"),
+            base: None,
+            change: Change {
+                pause: Some(Some(pause.clone())),
+                ..Change::default()
             },
-        ];
+        }];
         for restored in [None, Some(vec![Command::RaiseProtocol(1)])] {
             let mut contents = Contents {
                 map: PartitionCount::new(1).unwrap().into(),
@@ -472,7 +451,6 @@ mod tests {
                 .unwrap();
             let expected = [restored.unwrap_or_default(), pausing.to_vec()].concat();
             assert_eq!(contents.keys_and_settings, Some(expected));
-            assert_eq!(contents.formats().level, FeatureLevel::V0_3);
         }
     }
 }

@@ -24,7 +24,6 @@ use futures::future::LocalBoxFuture;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_bucket::{Bucket, Location};
 use longhaul_config::Config;
-use longhaul_types::{Feature, FeatureLevel};
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
@@ -32,9 +31,8 @@ use tokio_util::task::AbortOnDropHandle;
 use self::control::{Control, Promotion, Status};
 use self::follower::Follower;
 use crate::data_dir::{self, Restoring};
-use crate::formats::Formats;
 use crate::machine::Machine;
-use crate::restore::{NewCluster, RowsAt, check_release};
+use crate::restore::{NewCluster, RowsAt};
 
 /// Marks a data directory that was that of a standby.
 const PROMOTED: &str = "promoted";
@@ -66,7 +64,7 @@ pub fn is_promoted(dir: &Path) -> bool {
 /// Runs a standby in the configured data directory. Returns when it has been promoted.
 ///
 /// # Errors
-/// The directory cannot be used, or the backup needs a later release.
+/// The directory cannot be used.
 #[inline(never)]
 pub fn run<'a>(
     origin: Origin,
@@ -74,9 +72,6 @@ pub fn run<'a>(
     machine: &'a Machine,
 ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
-        // A promotion must not fail, so it takes the formats of the backup even if these have become newer.
-        let first_level = FeatureLevel::of_protocol(Feature::ContinuousBackup.protocol());
-        check_release(Formats::at(first_level), config)?;
         let data = &config.node.data_dir;
         let restoring = Restoring::begin(data)?;
         let control = Control::of(data);

@@ -161,6 +161,7 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Recei
         tokio::select! {
             biased;
             _ = end.wait_for(|end| *end) => return,
+            () = shared.checkpoint_wanted.notified() => {}
             () = tokio::time::sleep(pause) => {}
         }
         let guard = shared.checkpointing.lock().await;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_dispatch::{HeldItems, LeaseId, NextMismatch};
+use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::code_mismatch::CodeMismatch;
-use longhaul_engine::{InstanceKey, Tables};
-use longhaul_types::{Feature, HubId, Timestamp};
+use longhaul_types::{HubId, Timestamp};
 use parking_lot::RwLock;
 
 use crate::errors::{ProposeError, ReadError};
@@ -116,10 +116,7 @@ impl Partition {
         (batch, lease): (&BatchContext, LeaseId),
         failure: &[u8],
     ) -> Result<bool, ProposeError> {
-        // Without the feature, an operator could not give up on the signal.
-        let level = self.shared.core.lock().tables.partition().level;
-        let reason = CodeMismatch::of_signal(batch, failure);
-        let Some(reason) = reason.filter(|_| level.has(Feature::CodeMismatchHolds)) else {
+        let Some(reason) = CodeMismatch::of_signal(batch, failure) else {
             return Ok(false);
         };
         let bytes_max = self.shared.waiting_limits().hold_bytes;

@@ -22,8 +22,6 @@ pub struct Config {
     pub node_commands_bytes_max: usize,
     /// Size of [`crate::Memory::waiting`].
     pub node_waiting_bytes_max: usize,
-    /// Bytes added to [`crate::Memory::waiting`] while an upgrade from 0.3 keeps a whole backlog in memory.
-    pub node_waiting_upgrade_bytes: usize,
     /// Maximum number of ready items that a leader keeps in memory once they are written. It keeps fewer if its part of
     /// [`crate::Memory::waiting`] is too small.
     pub window_items_max: usize,
@@ -31,7 +29,7 @@ pub struct Config {
     pub given_back_items_min: usize,
     /// Number of unchanged rows for which one checkpoint builds or regroups the index of waiting work.
     pub index_slice_rows: usize,
-    /// Maximum number of active instances that a new leader reads at a time; it reads fewer if they are large.
+    /// Maximum number of instances that a leader reads at a time; it reads fewer if they are large.
     pub rebuild_page: usize,
     /// Size of the changes in memory above which they are written before the next entry is applied, in bytes, until
     /// [`crate::Partition::limit_memory`] sets another one.
@@ -83,7 +81,8 @@ pub struct Config {
     pub patience: Patience,
     /// Whether task hubs have clocks of their own: see [`crate::TimeSkipping`]. Only for a single node with temporary data.
     pub skips_time: bool,
-    /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one.
+    /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one. A level below
+    /// the baseline counts as the baseline.
     pub level: FeatureLevel,
 }
 
@@ -120,7 +119,6 @@ impl Default for Config {
             queue_bytes_max: 64 << 20,
             node_commands_bytes_max: 256 << 20,
             node_waiting_bytes_max: 512 << 20,
-            node_waiting_upgrade_bytes: 0,
             window_items_max: 32_768,
             given_back_items_min: 64,
             index_slice_rows: longhaul_storage::INDEX_SLICE_ROWS,

@@ -10,7 +10,7 @@ use longhaul_dispatch::{
 use longhaul_engine::{Command, FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
 use longhaul_storage::{PartitionTables, Rows, Store};
-use longhaul_types::{Feature, HashRange, NodeId, PartitionId};
+use longhaul_types::{HashRange, NodeId, PartitionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -75,7 +75,7 @@ pub(crate) struct Shared {
     pub(crate) commands: Rate,
     pub(crate) retention: Mutex<retention::Progress>,
     pub(crate) config: Config,
-    /// The level that all nodes support. The leader raises the partition to it with its next entry.
+    /// The level that all nodes support, which is at least the baseline. The leader raises the partition to it with its next entry.
     pub(crate) allowed_level: Arc<Mutex<FeatureLevel>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: Mutex<PartitionTime>,
@@ -83,7 +83,7 @@ pub(crate) struct Shared {
     pub(crate) time_skipping: Option<Arc<TimeSkipping>>,
     pub(crate) randomness: Arc<dyn Randomness>,
     pub(crate) tokens: Tokens,
-    /// Delivers messages to other partitions. It also knows which protocol version the nodes support.
+    /// Delivers messages to other partitions.
     pub(crate) outbox_transport: Arc<dyn OutboxTransport>,
     /// Distinguishes the batches of this process from those of other nodes and of earlier processes.
     pub(crate) proposer: u64,
@@ -121,6 +121,8 @@ pub(crate) struct Shared {
     pub(crate) on_fault: OnFault,
     /// Held while a checkpoint is made.
     pub(crate) checkpointing: tokio::sync::Mutex<()>,
+    /// Makes the next checkpoint begin at once.
+    pub(crate) checkpoint_wanted: Notify,
     /// Notified when changed records have been written to storage.
     pub(crate) written: Notify,
     /// Pauses the outbox during backups.
@@ -140,7 +142,8 @@ impl Shared {
         }
     }
 
-    /// Creates the state of a leader, and reads the first page of its work. A small partition is so never seen without it.
+    /// Creates the state of a leader, and reads the first page of its work. A small partition is so never seen without it. The
+    /// partition must be [prepared](crate::preparation).
     pub(crate) fn begin_leadership(
         &self,
         core: &mut Core,
@@ -168,7 +171,7 @@ impl Shared {
         let leader = Leader::new(
             term,
             dispatcher,
-            &self.waiting_memory,
+            (&self.waiting_memory, self.waiting_limits()),
             &mut core.tables,
             earlier,
             now,
@@ -176,12 +179,6 @@ impl Shared {
         )?;
         let leader = core.leader.insert(leader);
         leader.define(self.task_queues.all(), notifications);
-        leader.open_index(
-            &mut core.tables,
-            self.waiting_limits(),
-            self.now(),
-            notifications,
-        )?;
         let page = self.config.rebuild_page;
         leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
         notifications.reading = true;
@@ -236,8 +233,7 @@ impl Shared {
     /// Returns the partition's time, and how far it is ahead of the real time.
     pub(crate) fn now(&self) -> Now {
         let reading = Reading::of(&*self.clock);
-        let all_understand = || self.outbox_transport.all_nodes_have(Feature::RealTime);
-        self.time.lock().now(reading, all_understand)
+        self.time.lock().now(reading)
     }
 
     /// Wakes the streams and tasks for which there is something to do. Must be called without the partition's lock.

@@ -3,8 +3,6 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use longhaul_dispatch::claims::LeasesRequest;
 use longhaul_dispatch::{
     AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, OverdueClass,
@@ -108,11 +106,5 @@ impl HostedPartition for Partition {
 
     fn yield_to(&self, request: &LeasesRequest) {
         Partition::yield_to(self, request);
-    }
-
-    fn until_stepped_down(&self) -> BoxFuture<'_, ()> {
-        let mut leadership = self.leadership();
-        // An error means that the replica has stopped.
-        async move { drop(leadership.wait_for(|it| !it.is_leader).await) }.boxed()
     }
 }

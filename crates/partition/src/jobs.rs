@@ -6,18 +6,15 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use longhaul_dispatch::HostedPartition as _;
-use longhaul_engine::{Command, Tables as _};
 use longhaul_replication::Leadership;
-use longhaul_types::Feature;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::checkpoint;
-use crate::core::Shared;
-use crate::leader::{Leader, Notifications};
+use crate::leader::Notifications;
 use crate::outbox;
 use crate::partition::{OVERDUE_INTERVAL, Partition};
-use crate::{attention, built_in, proposer, split, task_queues};
+use crate::{attention, built_in, preparation, proposer, split, task_queues};
 
 /// Maximum number of durable timers in one command.
 const TIMERS_PER_COMMAND_MAX: usize = 256;
@@ -27,9 +24,6 @@ const SLEEP_MAX: Duration = Duration::from_secs(30);
 
 /// Pause between two pages that a leader reads, in which commands get the partition's lock.
 const PAGE_PAUSE: Duration = Duration::from_millis(1);
-
-/// How often a leader that is short of memory looks whether its partition has got an index, instead of reading further records.
-const INDEX_POLL: Duration = Duration::from_millis(100);
 
 /// Pause before timers are proposed again after a failure.
 const TIMERS_PAUSE: Duration = Duration::from_millis(100);
@@ -125,14 +119,15 @@ async fn remind_streams(Partition { shared, .. }: Partition) {
     shared.reminder.run(|factor| shared.wake_more(factor)).await;
 }
 
-/// Builds the leader's state when leadership begins, and drops it when leadership ends.
+/// Builds the leader's state when leadership begins and the partition is prepared, and drops it when leadership ends.
 async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>) {
     let shared = &partition.shared;
     let mut leadership = partition.group.leadership();
     // Ends when the leases of earlier leaders are known.
     let mut taking_over: BoxFuture<'_, ()> = pending().boxed();
     loop {
-        let now = *leadership.borrow_and_update();
+        let mut now = *leadership.borrow_and_update();
+        let mut preparing: BoxFuture<'_, ()> = pending().boxed();
         let mut notifications = Notifications::default();
         let outcome = {
             let mut core = shared.core.lock();
@@ -143,11 +138,16 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                 taking_over = pending().boxed();
                 shared.end_leadership(over);
             }
-            if now.is_leader && core.leader.is_none() {
+            if !now.is_leader || core.leader.is_some() {
+                Ok(())
+            } else if preparation::is_complete(&core.tables) {
                 taking_over = partition.offer_withheld().boxed();
                 let earlier = shared.earlier_leases();
                 shared.begin_leadership(&mut core, now.term, earlier, &mut notifications)
             } else {
+                preparing = preparation::run(&partition, now.term).boxed();
+                // Callers wait as they do during an election.
+                (now.leader, now.is_leader) = (None, false);
                 Ok(())
             }
         };
@@ -168,6 +168,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                     Ok(()) => break,
                     Err(_) => return,
                 },
+                () = &mut preparing => break,
                 () = &mut taking_over => taking_over = pending().boxed(),
             }
         }
@@ -180,10 +181,6 @@ async fn read_waiting_work(Partition { shared, .. }: Partition) {
         shared.reading_wanted.notified().await;
         loop {
             tokio::time::sleep(PAGE_PAUSE).await;
-            if ask_for_index(&shared) && shared.waiting_memory.is_half_full() {
-                tokio::time::sleep(INDEX_POLL).await;
-                continue;
-            }
             let step = (shared.config.rebuild_page, shared.now());
             let next = shared.with_leader(|leader, tables, notifications| {
                 leader.read_on(tables, step, notifications)
@@ -199,39 +196,13 @@ async fn read_waiting_work(Partition { shared, .. }: Partition) {
     }
 }
 
-/// Returns whether this replica leads, has waiting work, and is about to get an index of it. Raises the feature level for that, because
-/// an idle partition, or one that refuses all starts, has no command with which the level would rise.
-fn ask_for_index(shared: &Shared) -> bool {
-    let allowed = *shared.allowed_level.lock();
-    let core = shared.core.lock();
-    let has_work = |it: &Leader| it.is_reading() || it.memory_bytes() > 0;
-    let is_wanted = allowed.has(Feature::WaitingIndex)
-        && core.tables.index().is_none()
-        && core.leader.as_ref().is_some_and(has_work);
-    drop(core);
-    if is_wanted {
-        raise_level(shared);
-    }
-    is_wanted
-}
-
-/// Proposes the allowed feature level if the partition is below it. If that is refused, the next call proposes it again.
-pub(crate) fn raise_level(shared: &Shared) {
-    let allowed = *shared.allowed_level.lock();
-    let level = shared.core.lock().tables.partition().level;
-    if level < allowed {
-        drop(shared.queue.push(Command::RaiseFeatureLevel(allowed), None));
-    }
-}
-
 /// Fires timers and ends delays when they are due, never before.
 async fn run_timers(partition: Partition) {
     let shared = &partition.shared;
     loop {
         let now = shared.now();
         let due = shared.with_leader(|leader, tables, notifications| {
-            let level = *shared.allowed_level.lock();
-            let due = leader.take_due(tables, now, TIMERS_PER_COMMAND_MAX, level, notifications)?;
+            let due = leader.take_due(tables, now, TIMERS_PER_COMMAND_MAX, notifications)?;
             notifications.timers = false;
             Ok((due, leader.idle(now)))
         });
@@ -298,7 +269,6 @@ async fn check_leases(partition: Partition) {
             leader.count_memory();
             Ok(())
         });
-        ask_for_index(&partition.shared);
         partition.shared.commands.update(OVERDUE_INTERVAL);
     }
 }

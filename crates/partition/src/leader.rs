@@ -18,14 +18,13 @@ use longhaul_engine::command::{CompleteTurn, DueOperation, DueTimer};
 use longhaul_engine::entity::is_built_in;
 use longhaul_engine::read_budget::load_record;
 use longhaul_engine::{
-    Command, Effect, Entity, FeatureLevel, InstanceKey, InstanceView, Now, ReadBudget, Reply,
-    TableFault, Tables, dispatch,
+    Command, Effect, Entity, InstanceKey, InstanceView, Now, ReadBudget, Reply, TableFault, Tables,
+    dispatch,
 };
-use longhaul_types::{Feature, HubId, PartitionId, Timestamp};
+use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use self::indexed::Indexed;
 pub(crate) use self::indexed::WaitingLimits;
-use self::rebuild::Unread;
 use crate::attention::{Signs, Surveys};
 use crate::memory::Share;
 use crate::task_queues::Definitions;
@@ -35,9 +34,6 @@ use crate::waiters::Waiters;
 
 /// If a clock is set back by more than this, it was wrong before.
 const SET_BACK_MIN: Duration = Duration::from_secs(1);
-
-/// How often an alarm that needs a later feature level checks whether the upgrade is over.
-const UPGRADE_POLL: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct Leader {
@@ -56,12 +52,11 @@ pub(crate) struct Leader {
     pub(crate) outbox: BTreeMap<PartitionId, Timestamp>,
     /// The last delivered message for each partition, until it is removed from the outbox.
     pub(crate) delivered: BTreeMap<PartitionId, u64>,
-    /// The records that a new leader has to read; `None` once it has.
-    unread: Option<Unread>,
-    /// The instances and entities whose alarms were read out of turn; `None` once all work is in memory or in the index.
+    /// The instances and entities whose last changes the index lacked when this leadership began; `None` once they are read.
+    unread: Option<BTreeSet<InstanceKey>>,
+    /// The instances and entities whose alarms were read out of turn; `None` once the index is complete.
     read_early: Option<BTreeSet<InstanceKey>>,
-    /// `None` while the partition has no index of waiting work.
-    indexed: Option<Indexed>,
+    indexed: Indexed,
     earlier: EarlierLeases,
     /// Activities from before this leadership, until it is known which of them are leased.
     withheld: Vec<Offer>,
@@ -224,12 +219,11 @@ impl Leader {
                     .offer_ready(tables, item, (name, version), None)?;
             }
             // A checkpoint reports the expiry once the entity is empty, and it need not be punctual.
-            Effect::ExpiryArmed { .. } if self.indexed.is_some() => {}
+            Effect::ExpiryArmed { .. } => {}
             Effect::TimerArmed { .. }
             | Effect::StartArmed { .. }
             | Effect::TerminationArmed { .. }
-            | Effect::OperationArmed { .. }
-            | Effect::ExpiryArmed { .. } => self.run_alarm(tables, effect, notifications)?,
+            | Effect::OperationArmed { .. } => self.run_alarm(tables, effect, notifications)?,
             Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
                 self.signs.follow(&key, tables.instance(&key)?);
@@ -361,9 +355,7 @@ impl Leader {
         let before = std::mem::replace(&mut self.ahead, now.ahead);
         if now.ahead > before + SET_BACK_MIN || (before <= SET_BACK_MIN && now.ahead > SET_BACK_MIN)
         {
-            self.indexed
-                .iter_mut()
-                .for_each(|it| it.alarms.note_set_back());
+            self.indexed.alarms.note_set_back();
             notifications.timers = true;
         }
         if now.ahead > before + SET_BACK_MIN {
@@ -442,13 +434,12 @@ impl Leader {
     }
 
     /// Takes up to `limit` alarms that are due, and fewer if their records exceed a [`ReadBudget`]. Carries out those that need
-    /// no command, and returns the others. `level` is the one that all nodes support.
+    /// no command, and returns the others.
     pub(crate) fn take_due(
         &mut self,
         tables: &mut dyn Tables,
         now: Now,
         limit: usize,
-        level: FeatureLevel,
         notifications: &mut Notifications,
     ) -> Result<Due, TableFault> {
         self.time_is(tables, now, notifications)?;
@@ -470,15 +461,8 @@ impl Leader {
                     Alarm::Expire(key) => due.expired.push(key),
                     Alarm::Terminate(key)
                         if tables.instance(&key)?.is_none_or(|it| !it.is_terminating()) => {}
-                    Alarm::Terminate(key) if level.has(Feature::TerminationWithoutWorker) => {
-                        due.terminating.push(key)
-                    }
-                    Alarm::Run(key, _) if level.has(Feature::CronSchedules) => {
-                        due.batches.extend(take_batch(tables, &key)?)
-                    }
-                    alarm @ (Alarm::Terminate(_) | Alarm::Run(..)) => {
-                        self.arm(now.real() + UPGRADE_POLL, alarm, notifications)
-                    }
+                    Alarm::Terminate(key) => due.terminating.push(key),
+                    Alarm::Run(key, _) => due.batches.extend(take_batch(tables, &key)?),
                     Alarm::Start(key) => self.reconsider(tables, &key, now, notifications)?,
                 }
             }

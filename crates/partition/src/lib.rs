@@ -41,6 +41,7 @@ mod outbox;
 pub mod paging;
 mod partition;
 mod partitions;
+mod preparation;
 mod proposer;
 mod queries;
 mod rate;

@@ -279,8 +279,7 @@ impl Machine for PartitionMachine {
 
     fn export(&mut self) -> Result<Option<Snapshot>, MachineFault> {
         let rows = self.shared.core.lock().tables.rows().clone();
-        let level = *self.shared.allowed_level.lock();
-        transfer::export(&*rows, level).map_err(MachineFault::new)
+        transfer::export(&*rows).map_err(MachineFault::new)
     }
 
     fn staging(&self) -> Arc<dyn Staging> {

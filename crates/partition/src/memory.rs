@@ -29,9 +29,6 @@ pub struct Memory {
 pub struct Budget {
     bytes_max: usize,
     used: Arc<AtomicUsize>,
-    /// Added to `bytes_max` while any share is upgrading. Release 0.3 had no limit, so its backlog may be larger.
-    upgrade_bytes: usize,
-    upgrading_shares: Arc<AtomicUsize>,
 }
 
 /// The bytes of a budget that one owner uses. They are released when this is dropped.
@@ -39,7 +36,6 @@ pub struct Budget {
 pub(crate) struct Share {
     budget: Budget,
     bytes: usize,
-    is_upgrading: bool,
 }
 
 /// The budget that has no room for a call, with its size in bytes.
@@ -62,13 +58,6 @@ pub enum FullBudget {
          --tenant-instances from task queues whose instances run for a long time, terminate instances, or raise memory.waiting"
     )]
     Places(usize),
-    /// [`Memory::waiting`], at a feature level that cannot keep waiting work on disk.
-    #[error(
-        "the backlog stays in memory until the upgrade from 0.3 is finalized, and has reached a node's limit of {0} bytes; \
-         upgrade all nodes and remove node.compatible_with. Otherwise, start workers, terminate or purge instances, or raise \
-         memory.waiting"
-    )]
-    UnfinishedUpgrade(usize),
     /// [`Memory::waiting`], by far, and with the classes of one task hub.
     #[error(
         "the waiting work of this task hub has so many different names, versions or task queues that it exceeds the memory \
@@ -81,10 +70,7 @@ impl Memory {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
             commands: Budget::new(config.node_commands_bytes_max),
-            waiting: Budget {
-                upgrade_bytes: config.node_waiting_upgrade_bytes,
-                ..Budget::new(config.node_waiting_bytes_max)
-            },
+            waiting: Budget::new(config.node_waiting_bytes_max),
         }
     }
 }
@@ -94,28 +80,19 @@ impl Budget {
         Self {
             bytes_max,
             used: Arc::default(),
-            upgrade_bytes: 0,
-            upgrading_shares: Arc::default(),
         }
     }
 
-    /// Returns its current size in bytes.
+    /// Returns its size in bytes.
     #[must_use]
     pub fn bytes_max(&self) -> usize {
-        match self.upgrading_shares.load(Ordering::Relaxed) {
-            0 => self.bytes_max,
-            _ => self.bytes_max.saturating_add(self.upgrade_bytes),
-        }
+        self.bytes_max
     }
 
     /// Returns the bytes in use, which may be more than its size.
     #[must_use]
     pub fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn is_half_full(&self) -> bool {
-        self.used() >= self.bytes_max / 2
     }
 
     /// Returns whether at most a tenth is free. Claims wait from then on, so that leases alone cause no refusal of a start.
@@ -135,11 +112,7 @@ impl Budget {
     /// Returns an empty share.
     pub(crate) fn share(&self) -> Share {
         let budget = self.clone();
-        Share {
-            budget,
-            bytes: 0,
-            is_upgrading: false,
-        }
+        Share { budget, bytes: 0 }
     }
 }
 
@@ -150,23 +123,6 @@ impl Share {
 
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
-    }
-
-    pub(crate) fn is_upgrading(&self) -> bool {
-        self.is_upgrading
-    }
-
-    /// Records whether its owner holds a backlog that an upgrade has yet to move to disk.
-    pub(crate) fn set_upgrading(&mut self, is_upgrading: bool) {
-        if std::mem::replace(&mut self.is_upgrading, is_upgrading) == is_upgrading {
-            return;
-        }
-        let shares = &self.budget.upgrading_shares;
-        if is_upgrading {
-            shares.fetch_add(1, Ordering::Relaxed);
-        } else {
-            shares.fetch_sub(1, Ordering::Relaxed);
-        }
     }
 
     pub(crate) fn add(&mut self, bytes: usize) {
@@ -189,7 +145,6 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         self.set(0);
-        self.set_upgrading(false);
     }
 }
 

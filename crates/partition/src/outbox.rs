@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use longhaul_engine::outbox::{self, Delivery, Part};
-use longhaul_engine::{Command, FeatureLevel, Reply, Tables};
-use longhaul_types::{Feature, PartitionId, Timestamp, limits};
+use longhaul_engine::{Command, Reply, Tables};
+use longhaul_types::{PartitionId, Timestamp, limits};
 use tokio::sync::{oneshot, watch};
 
 use crate::core::Shared;
@@ -30,12 +30,6 @@ const ACK_MESSAGES: usize = 64;
 pub trait OutboxTransport: Send + Sync + 'static {
     /// Delivers messages. Returns the number of the last message that the target has received from their source.
     fn deliver(&self, delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>>;
-
-    /// Returns whether all nodes of the cluster are known to have a feature. Its commands and fields are put into the log only
-    /// if they do.
-    fn all_nodes_have(&self, _feature: Feature) -> bool {
-        true
-    }
 }
 
 /// Delivers the messages of a replica while it leads. Never returns.
@@ -128,17 +122,14 @@ async fn acknowledge(shared: &Shared) -> bool {
     let Some(lanes) = lanes.filter(|lanes| !lanes.is_empty()) else {
         return true;
     };
-    let commands = acknowledgements(&lanes, *shared.allowed_level.lock());
-    let outcomes = commands.into_iter().map(|command| {
-        let (caller, outcome) = oneshot::channel();
-        // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
-        drop(shared.queue.push(command, Some(caller)));
-        outcome
-    });
-    let is_committed = join_all(outcomes)
-        .await
-        .iter()
-        .all(|it| matches!(it, Ok(Ok(_))));
+    let (caller, outcome) = oneshot::channel();
+    // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
+    drop(
+        shared
+            .queue
+            .push(Command::AckOutboxes(lanes.clone()), Some(caller)),
+    );
+    let is_committed = matches!(outcome.await, Ok(Ok(_)));
     if is_committed {
         shared.with_leader(|leader, _, _| {
             for (target, through) in lanes {
@@ -150,17 +141,6 @@ async fn acknowledge(shared: &Shared) -> bool {
         });
     }
     is_committed
-}
-
-/// Returns the commands that acknowledge these lanes, for nodes that support `level`.
-fn acknowledgements(lanes: &[(PartitionId, u64)], level: FeatureLevel) -> Vec<Command> {
-    if level.has(Feature::CombinedAcks) {
-        return vec![Command::AckOutboxes(lanes.to_vec())];
-    }
-    lanes
-        .iter()
-        .map(|&(target, through)| Command::AckOutbox { target, through })
-        .collect()
 }
 
 /// Returns the next messages to deliver. Returns `None` if there are none, or if this

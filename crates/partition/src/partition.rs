@@ -128,7 +128,8 @@ impl Partition {
     /// Returns whether this replica leads and hears from enough others to serve calls.
     #[must_use]
     pub fn serves(&self) -> bool {
-        self.group.leadership().borrow().is_leader && !self.group.is_cut_off()
+        let is_prepared = self.shared.leadership.borrow().is_leader;
+        is_prepared && self.group.leadership().borrow().is_leader && !self.group.is_cut_off()
     }
 
     /// Returns whether an item is leased under this id, as far as this replica knows: see [`Partition::confirm`].

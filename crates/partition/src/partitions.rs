@@ -148,7 +148,7 @@ impl Partitions {
                 map: KnownMap(watch::Sender::new(setup.count.into())),
                 tokens: Tokens::new(&setup.token_key),
                 memory: Memory::new(&setup.config),
-                allowed_level: Arc::new(Mutex::new(setup.config.level)),
+                allowed_level: Arc::new(Mutex::new(setup.config.level.max(FeatureLevel::BASELINE))),
                 worker_streams,
                 task_queues: TaskQueues::default(),
                 code_mismatches: Arc::default(),
@@ -298,7 +298,7 @@ impl Partitions {
         *allowed = level.max(*allowed);
     }
 
-    /// Returns the level that all nodes are known to support.
+    /// Returns the level that all nodes are known to support, which is at least the baseline.
     #[must_use]
     pub fn allowed_level(&self) -> FeatureLevel {
         *self.0.allowed_level.lock()
@@ -469,6 +469,7 @@ impl Directory {
             leadership,
             on_fault: table_faults(setup.on_fault.clone()),
             checkpointing: tokio::sync::Mutex::default(),
+            checkpoint_wanted: Notify::new(),
             written: Notify::new(),
             uncollected: Mutex::default(),
             shipping: Shipping::new(),

@@ -45,10 +45,6 @@ impl Partition {
         beyond: Option<TimePosition>,
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
-        if !wanted.names.is_empty() || !wanted.tags.is_empty() {
-            // After an upgrade, nothing else starts the build of the search index in a partition that receives no writes.
-            crate::jobs::raise_level(&self.shared);
-        }
         if !wanted.attention.terms.is_empty() {
             return self.search_flagged(wanted, direction, beyond, limit).await;
         }
@@ -103,8 +99,6 @@ impl Partition {
             }
             // Instances that have ended may still have activities, so those remain uncounted.
             open.is_unindexed = statuses.keys().any(|it| !it.is_terminal());
-            // Instances that only wait for events are no waiting work, so nothing else asks for the index.
-            crate::jobs::raise_level(&self.shared);
         }
         Ok(open)
     }

@@ -27,9 +27,6 @@ const AHEAD_MIN: Duration = Duration::from_millis(100);
 /// A clock that was not compared yet is trusted if it is ahead by no more than this.
 const JUMP_MAX: Duration = Duration::from_secs(1);
 
-/// For how long a node that has just joined, and to which there is no link yet, is taken for one with a current build.
-const JOINING_MAX: Duration = Duration::from_secs(10);
-
 /// A reading of the node's clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
@@ -58,8 +55,6 @@ pub(crate) struct PartitionTime {
     at: Timestamp,
     /// The value of [`Reading::elapsed`] at that time.
     elapsed: Duration,
-    /// When all nodes were last known to understand that a partition can be ahead of the real time.
-    understood: Option<Duration>,
 }
 
 impl PartitionTime {
@@ -68,7 +63,6 @@ impl PartitionTime {
         Self {
             at: stored,
             elapsed,
-            understood: None,
         }
     }
 
@@ -80,10 +74,7 @@ impl PartitionTime {
     }
 
     /// Returns the current time, which is never before one that it returned earlier.
-    ///
-    /// Earlier builds take the partition's time for the real time. Unless `all_understand` returns true, `ahead` is
-    /// zero, so that all replicas use the partition's time as the real time.
-    pub(crate) fn now(&mut self, reading: Reading, all_understand: impl FnOnce() -> bool) -> Now {
+    pub(crate) fn now(&mut self, reading: Reading) -> Now {
         let Reading {
             real,
             elapsed,
@@ -99,13 +90,6 @@ impl PartitionTime {
         (self.at, self.elapsed) = (at, elapsed.max(self.elapsed));
         let ahead = at.since(real);
         if ahead < AHEAD_MIN {
-            return Now::from(at);
-        }
-        if all_understand() {
-            self.understood = Some(elapsed);
-        }
-        let is_recent = |understood| elapsed.saturating_sub(understood) < JOINING_MAX;
-        if !self.understood.is_some_and(is_recent) {
             return Now::from(at);
         }
         // The log stores milliseconds. The difference is rounded up, so that nothing scheduled begins early.
@@ -133,12 +117,6 @@ mod tests {
         nanos: 0,
     };
 
-    impl PartitionTime {
-        fn read(&mut self, reading: Reading) -> Now {
-            self.now(reading, || true)
-        }
-    }
-
     fn seconds(count: u64) -> Duration {
         Duration::from_secs(count)
     }
@@ -156,7 +134,7 @@ mod tests {
         let mut time = PartitionTime::new(NOON, seconds(5));
         for passed in [0, 1, 1, 2, 90_000] {
             let real = NOON + seconds(passed);
-            let now = time.read(reading(real, seconds(5 + passed)));
+            let now = time.now(reading(real, seconds(5 + passed)));
             assert_eq!(now, Now::from(real));
         }
     }
@@ -165,16 +143,16 @@ mod tests {
     fn after_a_restart_long_after_it_is_right_at_once() {
         let mut time = PartitionTime::new(NOON, Duration::ZERO);
         let real = NOON + 1_000 * HOUR;
-        assert_eq!(time.read(reading(real, Duration::ZERO)), Now::from(real));
+        assert_eq!(time.now(reading(real, Duration::ZERO)), Now::from(real));
     }
 
     #[test]
     fn a_second_takes_about_a_second_while_it_is_ahead() {
         let mut time = PartitionTime::new(NOON + HOUR, Duration::ZERO);
-        let first = time.read(reading(NOON, Duration::ZERO));
+        let first = time.now(reading(NOON, Duration::ZERO));
         assert_eq!((first.at, first.ahead), (NOON + HOUR, HOUR));
         assert_eq!(first.real(), NOON);
-        let second = time.read(reading(NOON + seconds(1), seconds(1)));
+        let second = time.now(reading(NOON + seconds(1), seconds(1)));
         assert_eq!(second.at.since(first.at), Duration::from_millis(950));
         assert_eq!(second.real(), NOON + seconds(1));
     }
@@ -185,7 +163,7 @@ mod tests {
         let mut last = NOON;
         for second in 0..1_300 {
             let real = NOON + seconds(second);
-            let now = time.read(reading(real, seconds(second)));
+            let now = time.now(reading(real, seconds(second)));
             assert!(now.at >= last, "after {second} s");
             last = now.at;
             match second {
@@ -199,12 +177,12 @@ mod tests {
     #[test]
     fn a_clock_that_is_set_back_and_on_again_changes_no_duration() {
         let mut time = PartitionTime::new(NOON, Duration::ZERO);
-        let before = time.read(reading(NOON, Duration::ZERO));
+        let before = time.now(reading(NOON, Duration::ZERO));
         let real = NOON + seconds(10) - HOUR;
-        let during = time.read(reading(real, seconds(10)));
+        let during = time.now(reading(real, seconds(10)));
         assert_eq!(during.at.since(before.at), Duration::from_millis(9_500));
         assert_eq!(during.real(), real);
-        let after = time.read(reading(NOON + seconds(20), seconds(20)));
+        let after = time.now(reading(NOON + seconds(20), seconds(20)));
         assert_eq!(after, Now::from(NOON + seconds(20)));
     }
 
@@ -215,12 +193,12 @@ mod tests {
             is_compared: false,
             ..reading(NOON + HOUR + seconds(passed), seconds(passed))
         };
-        assert_eq!(time.read(hasty(0)), Now::from(NOON));
-        assert_eq!(time.read(hasty(3)), Now::from(NOON + seconds(3)));
-        let compared = time.read(reading(NOON + seconds(4), seconds(4)));
+        assert_eq!(time.now(hasty(0)), Now::from(NOON));
+        assert_eq!(time.now(hasty(3)), Now::from(NOON + seconds(3)));
+        let compared = time.now(reading(NOON + seconds(4), seconds(4)));
         assert_eq!(compared, Now::from(NOON + seconds(4)));
         let mut new = PartitionTime::new(Timestamp::EPOCH, Duration::ZERO);
-        assert_eq!(new.read(hasty(0)), Now::from(NOON + HOUR));
+        assert_eq!(new.now(hasty(0)), Now::from(NOON + HOUR));
     }
 
     #[test]
@@ -230,20 +208,7 @@ mod tests {
         // Batches with an older time, or with one that has passed already, change nothing.
         follower.follow(NOON, seconds(10));
         follower.follow(NOON + HOUR, seconds(11));
-        let now = follower.read(reading(NOON + seconds(30), seconds(30)));
+        let now = follower.now(reading(NOON + seconds(30), seconds(30)));
         assert_eq!(now.at, NOON + HOUR + seconds(19));
-    }
-    #[test]
-    fn while_a_node_runs_an_earlier_build_it_counts_as_the_real_time() {
-        let mut time = PartitionTime::new(NOON + HOUR, Duration::ZERO);
-        let mut ahead = |second, all_understand| {
-            let reading = reading(NOON + seconds(second), seconds(second));
-            !time.now(reading, || all_understand).ahead.is_zero()
-        };
-        assert!(!ahead(0, false));
-        assert!(ahead(1, true));
-        assert!(ahead(5, false), "a node joins");
-        assert!(ahead(6, true));
-        assert!(!ahead(16, false), "it is of an earlier build");
     }
 }

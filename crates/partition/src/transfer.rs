@@ -9,14 +9,14 @@ use longhaul_replication::{
     Applied, Position, Snapshot, SnapshotReader, Stage, StagedState, Staging,
 };
 use longhaul_storage::{Arrived, Incoming, Outgoing, Rows, Store};
-use longhaul_types::{FeatureLevel, PartitionId};
+use longhaul_types::PartitionId;
 
-/// Returns a snapshot as of the last written checkpoint, in a format that all nodes at `level` can read; `None` before the first one.
-pub(crate) fn export(rows: &dyn Rows, level: FeatureLevel) -> Result<Option<Snapshot>, TableFault> {
+/// Returns a snapshot as of the last written checkpoint; `None` before the first one.
+pub(crate) fn export(rows: &dyn Rows) -> Result<Option<Snapshot>, TableFault> {
     let outgoing = Outgoing::open(rows)?;
     Ok(outgoing.map(|outgoing| Snapshot {
         applied: applied(outgoing.applied(), outgoing.membership()),
-        chunks: Box::new(Reader(outgoing.for_level(level))),
+        chunks: Box::new(Reader(outgoing)),
     }))
 }
 

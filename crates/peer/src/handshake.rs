@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use longhaul_proto::peer::v1 as proto;
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, Release};
 use tokio_util::sync::CancellationToken;
 
 use crate::identity::{ClusterId, Identity, Versions};
@@ -12,7 +12,15 @@ use crate::identity::{ClusterId, Identity, Versions};
 /// The reason why a node refuses a link.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The two nodes have no protocol version in common.
+    /// The node belongs to this cluster, but does not speak the protocol of the previous release.
+    #[error(
+        "node {0} runs a release older than {previous}, or names one in node.compatible_with; first finish the upgrade to \
+         {previous} on all nodes, or stop all nodes and start them on {current}",
+        previous = Release::V0_5,
+        current = Release::Current
+    )]
+    Older(NodeId),
+    /// The other node speaks only later protocol versions.
     #[error(
         "it speaks {theirs} of the inter-node protocol, this node speaks {ours}; upgrade the older node, one release at a time"
     )]
@@ -57,10 +65,21 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Returns whether the two nodes have no protocol version in common. The other node gives its reason only as text, which
+    /// begins with the same words in every release.
+    #[must_use]
+    pub fn is_about_versions(&self) -> bool {
+        match self {
+            Self::Older(_) | Self::Version { .. } => true,
+            Self::Theirs(reason) => reason.starts_with("it speaks "),
+            _ => false,
+        }
+    }
+
     /// Returns the name of the reason in metrics.
     pub(crate) fn name(&self) -> &'static str {
         match self {
-            Self::Version { .. } => "version",
+            Self::Older(_) | Self::Version { .. } => "version",
             Self::Cluster => "cluster",
             Self::Node { .. } => "node",
             Self::Superseded(_) => "superseded",
@@ -101,12 +120,6 @@ pub(crate) fn introduced(frame: Option<proto::Frame>, me: &Identity) -> Result<I
         oldest: hello.protocol_version,
         newest: hello.newest_version.max(hello.protocol_version),
     };
-    if me.speaks.common(speaks).is_none() {
-        return Err(Refusal::Version {
-            theirs: speaks,
-            ours: me.speaks,
-        });
-    }
     if hello.cluster_id != me.cluster.0.as_slice() {
         return Err(Refusal::Cluster);
     }
@@ -119,6 +132,15 @@ pub(crate) fn introduced(frame: Option<proto::Frame>, me: &Identity) -> Result<I
     let node = NodeId(hello.node_id);
     if node == me.node {
         return Err(Refusal::Claimed(node));
+    }
+    if speaks.newest < me.speaks.oldest {
+        return Err(Refusal::Older(node));
+    }
+    if me.speaks.common(speaks).is_none() {
+        return Err(Refusal::Version {
+            theirs: speaks,
+            ours: me.speaks,
+        });
     }
     Ok(Identity {
         cluster: ClusterId(me.cluster.0),
@@ -238,14 +260,21 @@ mod tests {
         assert_eq!(of(1, 2).common(of(1, 1)), Some(1));
         assert_eq!(of(1, 2).common(of(2, 3)), Some(2));
         assert_eq!(of(1, 2).common(of(3, 4)), None);
-        // The first release sends only one version.
-        let first = changed(|hello| (hello.protocol_version, hello.newest_version) = (1, 0));
-        assert_eq!(first.expect("welcome").speaks, of(1, 1));
-        assert_eq!(
-            Versions::OURS.oldest,
-            1,
-            "the first release refuses any other version"
-        );
+    }
+
+    #[test]
+    fn only_a_member_that_is_older_than_the_previous_release_gets_the_upgrade_step() {
+        let speaking =
+            |newest| changed(|hello| (hello.protocol_version, hello.newest_version) = (1, newest));
+        assert!(speaking(Release::V0_5.protocol()).is_ok());
+        for newest in 0..Release::V0_5.protocol() {
+            assert_eq!(speaking(newest), Err(Refusal::Older(THEM.node)));
+        }
+        let stranger = changed(|hello| {
+            (hello.protocol_version, hello.newest_version) = (1, 1);
+            hello.cluster_id = vec![2; 16].into();
+        });
+        assert_eq!(stranger, Err(Refusal::Cluster));
     }
 
     #[test]
@@ -259,6 +288,8 @@ mod tests {
             ours: Versions::OURS,
         };
         let hello = changed(|hello| hello.protocol_version = later);
+        assert!(Refusal::Theirs(version.to_string()).is_about_versions());
+        assert!(!Refusal::Theirs(Refusal::Cluster.to_string()).is_about_versions());
         assert_eq!(hello, Err(version));
         let other = vec![2; 16];
         assert_eq!(

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use longhaul_types::{NodeId, Release};
+use longhaul_types::{FeatureLevel, NodeId, Release};
 
 /// The versions of the inter-node protocol that a release speaks, from the oldest to the newest. Two nodes use the
-/// newest version that both speak. [`longhaul_types::Feature`] lists what is new in each.
+/// newest version that both speak. [`longhaul_types::Feature`] lists what is new in the newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
     /// The oldest version.
@@ -23,7 +23,7 @@ impl Versions {
     #[must_use]
     pub const fn of(release: Release) -> Self {
         Self {
-            oldest: 1,
+            oldest: FeatureLevel::BASELINE.protocol(),
             newest: release.protocol(),
         }
     }

@@ -84,6 +84,11 @@ pub trait Links: Send + Sync + 'static {
         Versions::OURS
     }
 
+    /// Waits until a member has been rejected with [`Refusal::Older`], and returns it.
+    fn older_member(&self) -> BoxFuture<'static, NodeId> {
+        Box::pin(std::future::pending())
+    }
+
     /// Breaks all links with a node that has fallen silent, so that their users do not have to wait for a timeout. New
     /// links with the node can be opened.
     fn give_up(&self, node: NodeId) {

@@ -25,7 +25,7 @@ pub struct MemoryLinks(Arc<Hub>);
 struct Hub {
     acceptors: Mutex<BTreeMap<(NodeId, Class), mpsc::Sender<Link>>>,
     cuts: watch::Sender<Cuts>,
-    /// The protocol versions of nodes that simulate an older release.
+    /// The protocol versions of nodes that simulate the previous release.
     older: Mutex<BTreeMap<NodeId, Versions>>,
 }
 

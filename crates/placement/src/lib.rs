@@ -39,22 +39,14 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Spreads `partitions` over `candidates`, each with `factor` replicas, or as many as there are candidates.
+    /// Returns the placement of a new cluster, with `factor` replicas of each partition, or as many as there are candidates.
     ///
-    /// The replicas of a partition are on distinct nodes, and in distinct zones as far as there are enough. A node has
-    /// at most its share of them, rounded up, unless zones forbid it. The same candidates in any order give the same
-    /// placement. Adding or removing a candidate moves few replicas besides its own.
-    #[must_use]
-    pub fn new(partitions: PartitionCount, factor: usize, candidates: &[Candidate]) -> Self {
-        let candidates = sorted(candidates);
-        let mut replicas = along_ring(partitions.all(), factor, &candidates);
-        leaders::share(&mut replicas);
-        Self { replicas }
-    }
-
-    /// Returns the placement of a new cluster. It is that of [`Placement::new`] for about as many partitions as there are nodes,
-    /// repeated for the others. So a node shares partitions with about ten others, however large the cluster is: it has few
-    /// nodes to exchange heartbeats with, and two nodes that fail rarely stop a partition.
+    /// The replicas of a partition are on distinct nodes, and in distinct zones as far as there are enough. The same candidates in
+    /// any order give the same placement.
+    ///
+    /// The ring places about as many partitions as there are nodes, and the others repeat them. So a node shares partitions with
+    /// about ten others, however large the cluster is: it has few nodes to exchange heartbeats with, and two nodes that fail rarely
+    /// stop a partition.
     #[must_use]
     pub fn first(partitions: PartitionCount, factor: usize, candidates: &[Candidate]) -> Self {
         let candidates = sorted(candidates);

@@ -39,7 +39,7 @@ fn spread(loads: &BTreeMap<u64, usize>) -> usize {
 
 #[test]
 fn placement_of_three_nodes_never_changes() {
-    let placement = Placement::new(count(8), 3, &nodes(1..=3));
+    let placement = Placement::first(count(8), 3, &nodes(1..=3));
     assert_eq!(all(&placement, 8), GOLDEN, "releases must agree on it");
 }
 
@@ -56,9 +56,12 @@ const GOLDEN: [[u64; 3]; 8] = [
 
 #[test]
 fn without_nodes_there_are_no_replicas_and_few_nodes_get_what_they_can_hold() {
-    assert_eq!(all(&Placement::new(count(2), 3, &[]), 2), [[]; 2]);
-    assert_eq!(all(&Placement::new(count(2), 3, &nodes([7])), 2), [[7]; 2]);
-    let two = Placement::new(count(8), 3, &nodes([1, 2]));
+    assert_eq!(all(&Placement::first(count(2), 3, &[]), 2), [[]; 2]);
+    assert_eq!(
+        all(&Placement::first(count(2), 3, &nodes([7])), 2),
+        [[7]; 2]
+    );
+    let two = Placement::first(count(8), 3, &nodes([1, 2]));
     assert!(all(&two, 8).iter().all(|replicas| replicas.len() == 2));
     assert!(two.replicas(PartitionId(8)).is_empty());
 }
@@ -66,8 +69,12 @@ fn without_nodes_there_are_no_replicas_and_few_nodes_get_what_they_can_hold() {
 #[test]
 fn another_node_takes_its_share_and_moves_little_else() {
     let (before, after) = (nodes(1..=4), nodes(1..=5));
-    let before = all(&Placement::new(count(64), 3, &before), 64);
-    let after = all(&Placement::new(count(64), 3, &after), 64);
+    let before = Placement::first(count(64), 3, &before);
+    let after = all(
+        &Placement::from_present(&before.clone().into_replicas(), 3, &after),
+        64,
+    );
+    let before = all(&before, 64);
     let moved: usize = before
         .iter()
         .zip(&after)
@@ -169,7 +176,7 @@ proptest! {
         factor in 1_usize..6,
         partitions in prop::sample::select(vec![1_u16, 4, 8, 16, 64]),
     ) {
-        let placement = all(&Placement::new(count(partitions), factor, &candidates), partitions);
+        let placement = all(&Placement::first(count(partitions), factor, &candidates), partitions);
         for replicas in &placement {
             let distinct: BTreeSet<_> = replicas.iter().collect();
             prop_assert_eq!(distinct.len(), factor.min(candidates.len()));
@@ -187,7 +194,7 @@ proptest! {
             .map(|it| (it.node.0, it.zone.as_deref().map_or(it.node.0.to_string(), str::to_owned)))
             .collect();
         let enough = zones.values().collect::<BTreeSet<_>>().len();
-        for replicas in all(&Placement::new(count(16), factor, &candidates), 16) {
+        for replicas in all(&Placement::first(count(16), factor, &candidates), 16) {
             let used: BTreeSet<_> = replicas.iter().map(|node| &zones[node]).collect();
             prop_assert_eq!(used.len(), factor.min(enough));
         }
@@ -225,7 +232,7 @@ proptest! {
         partitions in prop::sample::select(vec![1_u16, 4, 8, 16, 64]),
     ) {
         let candidates = nodes(ids.iter().copied());
-        let placement = all(&Placement::new(count(partitions), factor, &candidates), partitions);
+        let placement = all(&Placement::first(count(partitions), factor, &candidates), partitions);
         let held = loads(placement.iter().flatten());
         let share = (usize::from(partitions) * factor.min(ids.len())).div_ceil(ids.len());
         prop_assert!(held.values().all(|load| *load <= share), "{held:?}");
@@ -252,8 +259,8 @@ proptest! {
         shuffled.reverse();
         shuffled.extend_from_slice(&candidates);
         prop_assert_eq!(
-            Placement::new(count(16), 3, &shuffled),
-            Placement::new(count(16), 3, &candidates)
+            Placement::first(count(16), 3, &shuffled),
+            Placement::first(count(16), 3, &candidates)
         );
     }
 }

@@ -3,7 +3,7 @@
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, Reply, TableFault, Tables, apply, outbox, split};
 use longhaul_storage::PartitionTables;
-use longhaul_types::{PartitionId, PartitionMap};
+use longhaul_types::{FeatureLevel, PartitionId, PartitionMap};
 
 use crate::cut::{Cut, fault};
 use crate::rules;
@@ -33,10 +33,10 @@ impl Cut {
         for id in map.all() {
             self.make_split(map, id)?;
             if !self.partitions.contains_key(&id) {
-                let level = self.states().map(|it| it.0.level).max().unwrap_or_default();
+                let level = self.states().map(|it| it.0.level).max();
                 self.open_tables(PartitionState::new(id, map.clone()))?;
                 let tables = self.tables_of(id);
-                tables.partition_mut().level = level;
+                tables.partition_mut().level = level.unwrap_or(FeatureLevel::BASELINE);
                 tables.set_applied(Default::default());
                 repaired.empty.push(id);
             }

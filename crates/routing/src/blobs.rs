@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 use longhaul_engine::blobs::{self, BlobChange, Disposition, Tombstone};
-use longhaul_engine::{Command, InstanceKey, Reply};
+use longhaul_engine::{Command, InstanceKey};
 use longhaul_partition::NeededBlobs;
-use longhaul_types::{Feature, HashRange, HubId, PartitionId};
+use longhaul_types::{HashRange, HubId, PartitionId};
 
 use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::errors::{ProposeError, ReadError};
@@ -33,16 +33,15 @@ pub struct DueTombstones {
 }
 
 impl Router {
-    /// Sets in all partitions whether deletions leave tombstones. Returns false if some partition has none yet, because an
-    /// upgrade is not over.
+    /// Sets in all partitions whether deletions leave tombstones.
     ///
     /// # Errors
     /// [`ProposeError`]: some partitions may have the new setting.
-    pub async fn purge_blobs(&self, hub: HubId, enabled: bool) -> Result<bool, ProposeError> {
+    pub async fn purge_blobs(&self, hub: HubId, enabled: bool) -> Result<(), ProposeError> {
         let change = BlobChange::Enable(enabled);
         let (partitions, command) = (self.all(), Command::Blobs { hub, change });
-        let replies = try_join_all(partitions.iter().map(|it| it.propose(command.clone()))).await?;
-        Ok(replies.iter().all(|reply| *reply == Reply::Done))
+        let proposed = partitions.iter().map(|it| it.propose(command.clone()));
+        try_join_all(proposed).await.map(drop)
     }
 
     /// Keeps the blob of an instance's payload for good, if it is in one, because a copy of the instance is about to use it.
@@ -54,10 +53,7 @@ impl Router {
         key: &InstanceKey,
         payload: Option<&[u8]>,
     ) -> Result<(), ProposeError> {
-        let Some(reference) = payload
-            .and_then(blobs::reference)
-            .filter(|_| self.has(Feature::BlobPurge))
-        else {
+        let Some(reference) = payload.and_then(blobs::reference) else {
             return Ok(());
         };
         let change = BlobChange::Keep(reference.into());
@@ -80,9 +76,6 @@ impl Router {
         limit: usize,
     ) -> Result<DueTombstones, ReadError> {
         let is_delayed = self.partitions().delays_tombstones();
-        if is_delayed && !self.has(Feature::UnsharedBlobs) {
-            return Ok(DueTombstones::default());
-        }
         let partitions = self.with_tombstones();
         let asked = partitions
             .iter()

@@ -1,5 +1,5 @@
 //! Carries the requests of the [`IdleCheck`](longhaul_dispatch::IdleCheck) between nodes. They are fields of a request about
-//! workers, so a node of an earlier release responds as if it had no idle stream.
+//! workers.
 
 use std::time::Duration;
 

@@ -25,12 +25,12 @@ mod descendants;
 mod errors;
 #[cfg(test)]
 mod faulty_links;
+mod features;
 mod held_entities;
 mod idempotency;
 mod idle_check;
 mod leader_cache;
 mod locks;
-mod older_nodes;
 mod outbox_transport;
 mod partition_client;
 mod request_handler;

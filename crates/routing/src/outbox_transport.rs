@@ -8,7 +8,6 @@ use futures::future::BoxFuture;
 use longhaul_engine::Reply;
 use longhaul_engine::outbox::Delivery;
 use longhaul_partition::OutboxTransport;
-use longhaul_types::Feature;
 
 use crate::calls::propose::Propose;
 use crate::errors::{Failure, OUTDATED};
@@ -56,11 +55,6 @@ impl OutboxTransport for RouterTransport {
             delivered.map_err(|failure| undelivered(&failure))
         }
         .boxed()
-    }
-
-    fn all_nodes_have(&self, feature: Feature) -> bool {
-        let router = self.0.upgrade().map(Router);
-        router.is_some_and(|router| router.has(feature))
     }
 }
 

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use longhaul_engine::command::Undo;
 use longhaul_engine::history::Frames;
 use longhaul_engine::rewind::{
     self, Advice, Before, ChildFate, Compensation, Condition, Obstacle, OverdueTimer, ParentCall,
@@ -52,8 +51,6 @@ pub enum RewindRefusal {
         /// The parent's call of the instance.
         step: Box<Step>,
     },
-    /// This descendant would start over, because the cluster lacks [`Feature::RewindKeepsCompletedChildren`].
-    ChildNeedsUpgrade(InstanceId),
     /// The rewind would give a wrong result.
     Unsafe(Box<Hazard>),
 }
@@ -197,6 +194,29 @@ pub struct CheckedRewind {
     execution: ExecutionId,
 }
 
+impl CheckedRewind {
+    /// Returns the command for the rewind, which creates `execution`. The partition refuses it if the instance is no longer the one
+    /// that was checked.
+    #[must_use]
+    pub fn into_command(
+        self,
+        key: InstanceKey,
+        execution: ExecutionId,
+        reason: Option<Bytes>,
+    ) -> Command {
+        let options = Box::new(RewindOptions {
+            if_execution: Some(self.execution),
+            ..self.options
+        });
+        Command::RewindWith {
+            key,
+            execution,
+            reason,
+            options,
+        }
+    }
+}
+
 impl RewindPreview {
     /// Accepts the rewind with the options of this preview.
     ///
@@ -238,44 +258,8 @@ impl Router {
         })
     }
 
-    /// Returns the command for a rewind. The partition refuses it if the instance is no longer the one that was checked.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn rewind_command(
-        &self,
-        key: &InstanceKey,
-        execution: ExecutionId,
-        reason: Option<Bytes>,
-        checked: CheckedRewind,
-    ) -> Result<Result<Command, RewindRefusal>, ReadError> {
-        let mut options = checked.options;
-        if self.has(Feature::RewindOptions) {
-            options.if_execution = Some(checked.execution);
-        }
-        if let Some(child) = self.child_lost_before_upgrade(key, &options).await? {
-            return Ok(Err(RewindRefusal::ChildNeedsUpgrade(child)));
-        }
-        let key = key.clone();
-        Ok(Ok(match options.feature() {
-            None => Command::Rewind {
-                key,
-                execution,
-                reason,
-                undo: Undo::UnhandledFailures,
-            },
-            Some(_) => Command::RewindWith {
-                key,
-                execution,
-                reason,
-                options: Box::new(options),
-            },
-        }))
-    }
-
-    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of
-    /// [`RewindRefusal::ChildNeedsUpgrade`], the preview has a descendant with [`Restart::NeedsUpgrade`], and instead of
-    /// [`RewindRefusal::Unsafe`], it has a hazard.
+    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of [`RewindRefusal::Unsafe`], the
+    /// preview has a hazard.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -285,8 +269,10 @@ impl Router {
         (options, compensations): (&RewindOptions, Compensations),
         now: Timestamp,
     ) -> Result<Result<RewindPreview, RewindRefusal>, ReadError> {
-        if let Some(refusal) = self.refusal_of_cluster(options) {
-            return Ok(Err(refusal));
+        if options.drop_kept_events
+            && let Err(missing) = self.require(Feature::AcknowledgedEvents)
+        {
+            return Ok(Err(RewindRefusal::NeedsUpgrade(missing)));
         }
         let Some((view, subject)) = self.rewind_subject(key).await? else {
             return Ok(Err(RewindRefusal::NotFound));
@@ -329,7 +315,6 @@ impl Router {
     /// # Errors
     /// [`ReadError`].
     pub async fn advise_rewind(&self, key: &InstanceKey) -> Result<Vec<AdvisedRewind>, ReadError> {
-        let level = self.partitions().allowed_level();
         let mut advised = Vec::new();
         let mut next = VecDeque::from([(key.clone(), true)]);
         let (mut room, mut reopen) = (CHILDREN_MAX, false);
@@ -339,7 +324,7 @@ impl Router {
             let Some((view, subject)) = self.rewind_subject(&key).await? else {
                 continue;
             };
-            let Some(advice) = rewind::advise(&subject, level) else {
+            let Some(advice) = rewind::advise(&subject) else {
                 continue;
             };
             let plan = self.plan(&subject, &advice.options(), Timestamp::EPOCH);
@@ -360,7 +345,6 @@ impl Router {
                 advised.push((key.id, advice));
             }
         }
-        let reopen = reopen && self.has(Feature::RewindOptions);
         let advised = advised.into_iter().rev();
         Ok(advised
             .map(|(instance, advice)| AdvisedRewind {
@@ -446,11 +430,6 @@ impl Router {
         Ok(Some((view, subject)))
     }
 
-    fn refusal_of_cluster(&self, options: &RewindOptions) -> Option<RewindRefusal> {
-        let missing = self.require(options.feature()?).err();
-        missing.map(RewindRefusal::NeedsUpgrade)
-    }
-
     /// Returns what a rewind does by the rules that the cluster follows now.
     fn plan(
         &self,
@@ -466,14 +445,13 @@ impl Router {
             return Ok(None);
         };
         let key = InstanceKey::new(child.key.hub, instance.clone());
-        let level = self.partitions().allowed_level();
         let found = self.rewind_subject(&key).await?;
         let found = found.filter(|(parent, _)| child.may_be_child_of(parent));
         Ok(found.and_then(|(_, parent)| {
             Some(Parent {
                 instance,
                 status: parent.status,
-                call: rewind::parent_call(&parent, &child.key.id, level)?,
+                call: rewind::parent_call(&parent, &child.key.id)?,
             })
         }))
     }
@@ -493,36 +471,6 @@ impl Router {
             status: it.status,
             step: Box::new(it.call.step),
         }))
-    }
-
-    /// Returns a child that a rewind would start again only because the cluster is not upgraded yet.
-    async fn child_lost_before_upgrade(
-        &self,
-        key: &InstanceKey,
-        options: &RewindOptions,
-    ) -> Result<Option<InstanceId>, ReadError> {
-        if self.has(Feature::RewindKeepsCompletedChildren) {
-            return Ok(None);
-        }
-        let view = self.client(key).view(key).await?;
-        let Some(view) = view.filter(|it| it.status == Status::Failed) else {
-            return Ok(None);
-        };
-        let children = self.planned_children(key, options).await?;
-        let Descendants {
-            found, unchecked, ..
-        } = self.descendants(&view, children, Timestamp::EPOCH).await?;
-        if unchecked > 0 {
-            tracing::warn!(
-                instance_id = key.id.as_str(),
-                unchecked,
-                "the upgrade is not finished, and not all sub-orchestrations of this rewind were checked: one that has \
-                 completed after its own rewind starts again"
-            );
-        }
-        let mut found = found.into_iter();
-        let lost = found.find(|it| it.fate == ChildFate::StartsAgain(Restart::NeedsUpgrade));
-        Ok(lost.map(|it| it.child.instance))
     }
 
     async fn planned_children(
@@ -571,9 +519,7 @@ impl Router {
                 };
                 if let Some((view, subject)) = subject {
                     let plan = match fate {
-                        ChildFate::StartsAgain(_) => {
-                            rewind::plan_restart(&subject.events, self.partitions().allowed_level())
-                        }
+                        ChildFate::StartsAgain(_) => rewind::plan_restart(&subject.events),
                         _ => {
                             all.add_events(&subject);
                             self.plan(&subject, &child.options(), now)
@@ -581,8 +527,7 @@ impl Router {
                         }
                     };
                     if fate == ChildFate::Rewound && all.compensated.is_none() {
-                        let level = self.partitions().allowed_level();
-                        let ignored = Compensation::ignored_by(&subject, &plan, level);
+                        let ignored = Compensation::ignored_by(&subject, &plan);
                         all.compensated = ignored.map(|it| (child.instance.clone(), it));
                     }
                     if fate == ChildFate::StartsAgain(Restart::Terminated)

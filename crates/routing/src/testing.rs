@@ -50,7 +50,7 @@ pub(crate) struct Cluster {
     pub(crate) links: MemoryLinks,
     /// Whether a majority of the replicas of every partition is said to have lost its data.
     pub(crate) lost: Arc<AtomicBool>,
-    pub(crate) members: watch::Sender<BTreeSet<NodeId>>,
+    _members: watch::Sender<BTreeSet<NodeId>>,
 }
 
 pub(crate) struct Node {
@@ -74,10 +74,10 @@ impl Cluster {
         Self::start_at(FeatureLevel::CURRENT, completions, encoder).await
     }
 
-    /// Starts all nodes as those of a cluster that may have nodes of earlier releases.
+    /// Starts all nodes as those of a cluster that may still have nodes of the previous release.
     pub(crate) async fn start_before_upgrade() -> Self {
         Self::start_at(
-            FeatureLevel::V0_2,
+            FeatureLevel::BASELINE,
             Arc::new(NoCompletions),
             Arc::new(NoWork),
         )
@@ -118,7 +118,7 @@ impl Cluster {
             nodes,
             links,
             lost,
-            members,
+            _members: members,
         };
         for id in count().all() {
             cluster.leader(id).await;

@@ -254,9 +254,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
 
 fn refused(error: HubError) -> HubRefusal {
     match error {
-        HubError::Full { .. } | HubError::QueuesFull | HubError::Upgrading(_) => {
-            HubRefusal::NotNow(error.to_string())
-        }
+        HubError::Full { .. } | HubError::QueuesFull => HubRefusal::NotNow(error.to_string()),
         HubError::Unavailable(_) => HubRefusal::Unavailable(error.to_string()),
     }
 }

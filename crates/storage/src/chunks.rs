@@ -17,7 +17,6 @@ mod write;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use longhaul_engine::TableFault;
@@ -30,33 +29,19 @@ use crate::rows::{Row, RowBatch, Rows, RowsView};
 pub(crate) use staging::ChunkedStaging;
 use view::ChunkedView;
 
-/// The minimum size of a store's new chunks. Clones share it.
-#[derive(Clone, Debug)]
-pub(crate) struct Chunking(Arc<AtomicUsize>);
+/// How a store divides records into chunks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Chunking {
+    /// The minimum size of a new chunk.
+    pub(crate) bytes_min: usize,
+}
 
 impl Chunking {
-    /// Writes records whole, but still reads existing chunks.
-    pub(crate) fn disabled() -> Self {
-        Self(Arc::new(AtomicUsize::new(usize::MAX)))
-    }
-
-    pub(crate) fn enable(&self, chunk_bytes_min: usize) {
-        self.0.store(chunk_bytes_min, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_enabled(&self) -> bool {
-        self.bytes_min() < usize::MAX
-    }
-
-    fn bytes_min(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
-    }
-
     /// Adds this layer to a store's own rows. They must have only one writer at a time.
-    pub(crate) fn wrap(&self, stored: Arc<dyn Rows>) -> Arc<dyn Rows> {
+    pub(crate) fn wrap(self, stored: Arc<dyn Rows>) -> Arc<dyn Rows> {
         Arc::new(ChunkedRows {
             stored,
-            chunking: self.clone(),
+            chunking: self,
         })
     }
 }
@@ -118,7 +103,7 @@ impl Rows for ChunkedRows {
         self.stored.write(write::translate(
             &*self.stored,
             batch,
-            self.chunking.bytes_min(),
+            self.chunking.bytes_min,
         )?)
     }
 

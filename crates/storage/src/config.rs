@@ -1,7 +1,5 @@
 //! Limits for the memory, threads and files of the store on disk.
 
-use longhaul_types::FeatureLevel;
-
 /// Settings of [`crate::rocks::RocksStore`]; all partitions of the node share them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -19,8 +17,6 @@ pub struct Config {
     /// Number of partitions, from 0, that a new database gets at once. That is much faster than creating them one by one, for
     /// each of which RocksDB writes the options of all. Default: 0.
     pub first_partitions: u16,
-    /// The feature level of the data directory's format, until [`crate::Store::allow_level`] raises it. Default: the lowest.
-    pub level: FeatureLevel,
     /// Whether compactions rewrite the oldest blob files while there are too many, or they hold too much garbage. This is for a store
     /// whose owner never calls [`crate::Store::compact`]. Default: false.
     pub automatic_blob_gc: bool,
@@ -35,7 +31,6 @@ impl Default for Config {
             background_jobs: 2,
             open_files_max: 512,
             first_partitions: 0,
-            level: FeatureLevel::default(),
             automatic_blob_gc: false,
         }
     }

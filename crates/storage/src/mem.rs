@@ -57,7 +57,7 @@ impl MemStore {
 
 impl Store for MemStore {
     fn partition(&self, partition: PartitionId) -> Result<Arc<dyn Rows>, TableFault> {
-        Ok(chunking().wrap(self.rows(partition)))
+        Ok(CHUNKING.wrap(self.rows(partition)))
     }
 
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {
@@ -68,7 +68,7 @@ impl Store for MemStore {
         };
         Ok(Box::new(ChunkedStaging {
             stored,
-            chunking: chunking(),
+            chunking: CHUNKING,
         }))
     }
 
@@ -109,11 +109,9 @@ impl Store for MemStore {
     }
 }
 
-fn chunking() -> Chunking {
-    let chunking = Chunking::disabled();
-    chunking.enable(CHUNK_BYTES_MIN);
-    chunking
-}
+const CHUNKING: Chunking = Chunking {
+    bytes_min: CHUNK_BYTES_MIN,
+};
 
 /// Collects rows from another node.
 struct MemStaged {
@@ -162,7 +160,7 @@ struct MemHalves {
 
 impl Halves for MemHalves {
     fn rows(&self) -> [Arc<dyn Rows>; 2] {
-        self.halves.clone().map(|(_, rows)| chunking().wrap(rows))
+        self.halves.clone().map(|(_, rows)| CHUNKING.wrap(rows))
     }
 
     fn install(&mut self, with_child: bool) -> Result<(), TableFault> {

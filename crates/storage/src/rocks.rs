@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
-use longhaul_types::{Feature, FeatureLevel, PartitionId};
+use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use rocksdb::properties::{self, PropName};
 use rocksdb::{
@@ -53,6 +53,11 @@ use stalls::Stalls;
 /// The name of the file that a RocksDB directory always has.
 const CURRENT_FILE: &str = "CURRENT";
 
+/// Each chunk is large enough for a blob file.
+const CHUNKING: Chunking = Chunking {
+    bytes_min: BLOB_BYTES_MIN,
+};
+
 /// Rows of all partitions of a node, in RocksDB. Clones share the database, which is closed with the last handle.
 #[derive(Clone)]
 pub struct RocksStore {
@@ -62,7 +67,6 @@ pub struct RocksStore {
 pub(crate) struct Database {
     db: DBWithThreadMode<MultiThreaded>,
     tuning: Tuning,
-    chunking: Chunking,
     /// Locked while blob files are rewritten, which changes the options of their column family. Holds the names of the
     /// column families in which automatic garbage collection is switched on.
     collecting: Mutex<BTreeSet<String>>,
@@ -132,7 +136,6 @@ impl RocksStore {
         let database = Database {
             db,
             tuning,
-            chunking: Chunking::disabled(),
             collecting: Mutex::default(),
             families: Mutex::default(),
             stagings: AtomicU64::new(0),
@@ -152,11 +155,9 @@ impl RocksStore {
             }
         }
         database.room.begin_to_wait();
-        let store = Self {
+        Ok(Self {
             database: Arc::new(database),
-        };
-        store.allow_level(config.level);
-        Ok(store)
+        })
     }
 
     fn family_of(&self, partition: PartitionId) -> Option<Arc<BoundColumnFamily<'_>>> {
@@ -204,7 +205,7 @@ impl RocksStore {
 
 impl Store for RocksStore {
     fn partition(&self, partition: PartitionId) -> Result<Arc<dyn Rows>, TableFault> {
-        Ok(self.database.chunking.wrap(Arc::new(self.rows(partition)?)))
+        Ok(CHUNKING.wrap(Arc::new(self.rows(partition)?)))
     }
 
     fn stage(&self, partition: PartitionId) -> Result<Box<dyn StagedRows>, TableFault> {
@@ -212,7 +213,7 @@ impl Store for RocksStore {
         let database = Arc::clone(&self.database);
         Ok(Box::new(ChunkedStaging {
             stored: RocksStaged::begin(database, partition, number)?,
-            chunking: self.database.chunking.clone(),
+            chunking: CHUNKING,
         }))
     }
 
@@ -248,12 +249,6 @@ impl Store for RocksStore {
 
     fn put_node_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault> {
         self.database.put_fact(&node_metadata::key(key), value)
-    }
-
-    fn allow_level(&self, level: FeatureLevel) {
-        if level.has(Feature::SeparatePayloads) {
-            self.database.chunking.enable(BLOB_BYTES_MIN);
-        }
     }
 
     fn lacks_room(&self) -> bool {

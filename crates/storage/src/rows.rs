@@ -23,7 +23,7 @@ use std::time::Duration;
 pub use batch::{Operation, RowBatch};
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
-use longhaul_types::{FeatureLevel, PartitionId};
+use longhaul_types::PartitionId;
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -177,9 +177,6 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn put_node_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault>;
-
-    /// Allows the layouts of a feature level from now on. The data directory must already have that level's format.
-    fn allow_level(&self, _level: FeatureLevel) {}
 
     /// Returns whether a write is waiting for free space on a full disk.
     fn lacks_room(&self) -> bool {

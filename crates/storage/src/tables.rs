@@ -337,7 +337,7 @@ impl PartitionTables {
         let before = place.and_then(|place| self.residents.status(place));
         self.counters.replace(key.hub, before, record.status());
         let before = place.and_then(|place| self.counters.name_at(place, &mut self.residents));
-        let after = self.counters.names.name_of(&key, Some(&record));
+        let after = self.counters.names.name_of(Some(&record));
         self.counters.names.replace(key.hub, before, after);
         self.changed = true;
         self.absent.take_if(|absent| *absent == key);

@@ -7,15 +7,15 @@
 //! end      ff ff ff ff │ number of rows, u64 │ XXH3 of all rows, u64
 //! ```
 //!
-//! Integers are little-endian. The stream can be divided into chunks at any byte. It does not depend on the type of the
-//! store, so the stores of both nodes may differ.
+//! Integers are little-endian. The stream does not depend on the type of the store, so the stores of both nodes may differ.
 //!
-//! In a compressed transfer, each chunk is a zstd frame with up to 1 MiB of that stream, and must arrive whole. The receiver
-//! recognizes such a transfer by the magic number of its first frame. A skippable frame pads a chunk that compresses extremely well.
+//! Each chunk is a zstd frame with up to 1 MiB of that stream, and must arrive whole. A skippable frame pads a chunk that compresses
+//! extremely well. The receiver also accepts the plain stream, divided at any byte, which a node of release 0.5 sends until it has read
+//! the level of its catalog.
 
 use bytes::{Buf, Bytes};
 use longhaul_engine::tables::TableFault;
-use longhaul_types::{Feature, FeatureLevel, PartitionId};
+use longhaul_types::PartitionId;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::fault::fault;
@@ -60,7 +60,6 @@ pub struct Outgoing {
     next: Option<Vec<u8>>,
     /// Bytes of the stream that were not returned yet.
     ready: Vec<u8>,
-    is_compressed: bool,
     count: u64,
     hash: Xxh3,
 }
@@ -81,17 +80,9 @@ impl Outgoing {
             row,
             next: Some(Vec::new()),
             ready: vec![FORMAT],
-            is_compressed: false,
             count: 0,
             hash: Xxh3::new(),
         }))
-    }
-
-    /// Compresses the chunks if all nodes of a cluster at this level can decompress them. Call it before reading the first chunk.
-    #[must_use]
-    pub fn for_level(mut self, level: FeatureLevel) -> Self {
-        self.is_compressed = level.has(Feature::CompressedSnapshots);
-        self
     }
 
     /// Returns the log position whose state the rows have.
@@ -120,11 +111,8 @@ impl Outgoing {
             return Ok(None);
         }
         let rest = self.ready.split_off(self.ready.len().min(CHUNK_BYTES));
-        let mut chunk = std::mem::replace(&mut self.ready, rest);
-        if self.is_compressed {
-            chunk = compress(&chunk)?;
-        }
-        Ok(Some(chunk.into()))
+        let plain = std::mem::replace(&mut self.ready, rest);
+        Ok(Some(compress(&plain)?.into()))
     }
 
     /// Reads rows until there are enough for a chunk, or until the last one.

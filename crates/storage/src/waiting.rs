@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The index is derived, and not part of the replicated state: replicas build and regroup it at their own pace. It exists from
-//! [`Feature::WaitingIndex`] on, because earlier releases would leave it stale.
+//! [`Indexer::LEVEL_MIN`] on.
 
 mod reader;
 #[cfg(test)]
@@ -18,7 +18,7 @@ mod verify;
 use std::sync::Arc;
 
 use longhaul_engine::tables::TableFault;
-use longhaul_types::{Feature, FeatureLevel, Timestamp};
+use longhaul_types::{FeatureLevel, Timestamp};
 use longhaul_waiting::{
     Alarm, AlarmKind, ClassId, Definitions, IndexState, Position, Report, VERSION,
 };
@@ -52,6 +52,10 @@ pub(crate) struct Indexer {
 }
 
 impl Indexer {
+    /// The level from which checkpoints maintain the index. Rows below it must have none: they can reach a node of the previous
+    /// release, which would leave the index stale until the level rises, and then trust it.
+    pub(crate) const LEVEL_MIN: FeatureLevel = FeatureLevel::V0_4;
+
     /// Reads the state of the index. Removes an index of another version.
     pub(crate) fn open(rows: &dyn Rows) -> Result<Self, TableFault> {
         let mut row = read_state(rows.get(keys::waiting::STATE)?)?;
@@ -97,7 +101,7 @@ impl Indexer {
 
     /// Returns whether a checkpoint would have something to do even without changed records.
     pub(crate) fn has_upkeep(&self, level: FeatureLevel) -> bool {
-        level.has(Feature::WaitingIndex)
+        level >= Self::LEVEL_MIN
             && (self.state().is_none_or(|it| !it.is_complete)
                 || self.regroup_from.is_some()
                 || self.next_start.as_ref().is_some_and(|it| it.at <= self.now))

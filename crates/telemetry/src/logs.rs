@@ -170,29 +170,7 @@ fn directives(levels: &str) -> String {
     } else {
         ",openraft=error,openraft::raft::raft_inner=off"
     };
-    let levels: Vec<String> = levels.split(',').flat_map(with_later_crates).collect();
-    format!("{of_all}{}{quiet}", levels.join(","))
-}
-
-/// Returns a directive, and the same for the crates that were part of its crate in release 0.2, so that it keeps its effect.
-fn with_later_crates(directive: &str) -> Vec<String> {
-    let later: [(&str, &[&str]); 2] = [
-        ("server", &["admin", "gateway", "node", "telemetry"]),
-        ("dashboard", &["http_api"]),
-    ];
-    let renamed = later.into_iter().filter_map(|(earlier, later)| {
-        let rest = directive
-            .trim()
-            .strip_prefix(&format!("longhaul_{earlier}"))?;
-        Some(
-            later
-                .iter()
-                .map(move |name| format!("longhaul_{name}{rest}")),
-        )
-    });
-    std::iter::once(directive.to_owned())
-        .chain(renamed.flatten())
-        .collect()
+    format!("{of_all}{levels}{quiet}")
 }
 
 #[cfg(test)]

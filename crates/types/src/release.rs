@@ -1,58 +1,45 @@
-//! The releases of Longhaul, and the protocol versions that they speak.
+//! The releases that can form a cluster together.
 
 use std::fmt;
 
-use crate::Feature;
+use crate::{Feature, FeatureLevel};
 
 /// A release, without its last number, because patches add no feature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
-    /// Release 0.1.
-    V0_1,
-    /// Release 0.2.
-    V0_2,
-    /// Release 0.3.
-    V0_3,
-    /// Release 0.4.
-    V0_4,
-    /// Release 0.5.
+    /// The previous release.
     V0_5,
     /// The release of this build.
     Current,
 }
 
 impl Release {
-    /// The releases before that of this build, the oldest first.
-    pub const EARLIER: [Self; 5] = [Self::V0_1, Self::V0_2, Self::V0_3, Self::V0_4, Self::V0_5];
+    /// Returns the level with all features of the release.
+    #[must_use]
+    pub const fn level(self) -> FeatureLevel {
+        match self {
+            Self::V0_5 => FeatureLevel::BASELINE,
+            Self::Current => FeatureLevel::CURRENT,
+        }
+    }
 
-    /// Returns the newest version of the protocol between nodes that the release speaks. Two releases can have the same.
+    /// Returns the newest version of the protocol between nodes that the release speaks.
     #[must_use]
     pub const fn protocol(self) -> u32 {
-        match self {
-            Self::V0_1 => 1,
-            Self::V0_2 => 5,
-            Self::V0_3 => 6,
-            Self::V0_4 => 7,
-            Self::V0_5 => 8,
-            Self::Current => Feature::NEWEST_PROTOCOL,
-        }
+        self.level().protocol()
     }
 
     /// Returns whether the release knows a feature.
     #[must_use]
     pub const fn has(self, feature: Feature) -> bool {
-        self.protocol() >= feature.protocol()
+        self.level().has(feature)
     }
 }
 
-/// Prints the first two numbers, as `0.3`.
+/// Prints the first two numbers, as `0.5`.
 impl fmt::Display for Release {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::V0_1 => "0.1",
-            Self::V0_2 => "0.2",
-            Self::V0_3 => "0.3",
-            Self::V0_4 => "0.4",
             Self::V0_5 => "0.5",
             Self::Current => concat!(
                 env!("CARGO_PKG_VERSION_MAJOR"),
@@ -67,12 +54,11 @@ impl fmt::Display for Release {
 mod tests {
     use super::*;
 
-    /// Fails when the version of the workspace is raised, until the release that it leaves behind is listed.
+    /// Fails when the version of the workspace is raised, until the baseline has moved.
     #[test]
-    fn no_release_is_missing() {
-        let releases = Release::EARLIER.into_iter().chain([Release::Current]);
-        for (minor, release) in (1..).zip(releases) {
-            assert_eq!(release.to_string(), format!("0.{minor}"));
-        }
+    fn the_baseline_is_the_previous_release() {
+        let minor: u32 = env!("CARGO_PKG_VERSION_MINOR").parse().expect("a number");
+        assert_eq!(Release::V0_5.to_string(), format!("0.{}", minor - 1));
+        assert_eq!(Release::V0_5.protocol() + 1, Release::Current.protocol());
     }
 }

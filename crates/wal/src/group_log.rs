@@ -57,11 +57,8 @@ impl GroupLog {
     }
 
     /// Compresses an entry on the calling thread, without taking a lock. Leaves it uncompressed if
-    /// that would save little, or until [`crate::Wal::allow_compression`] has been called.
+    /// that would save little.
     pub fn compress(&self, entry: Entry) -> PreparedEntry {
-        if !self.shared.allows_compression.load(Ordering::Acquire) {
-            return entry.into();
-        }
         let compressed = compression::compress(&entry.payload);
         PreparedEntry { entry, compressed }
     }

@@ -41,7 +41,6 @@ pub(crate) struct Shared {
     pub(crate) stall: Mutex<Stall>,
     pub(crate) is_stalled: AtomicBool,
     pub(crate) is_scrubbing: AtomicBool,
-    pub(crate) allows_compression: AtomicBool,
     pub(crate) room: Arc<Room>,
     groups: Mutex<BTreeMap<GroupId, Arc<Group>>>,
     status: Mutex<Status>,
@@ -137,7 +136,6 @@ impl Wal {
             stall: Mutex::default(),
             is_stalled: AtomicBool::new(false),
             is_scrubbing: AtomicBool::new(false),
-            allows_compression: AtomicBool::new(false),
             room,
             groups: Mutex::new(groups),
             status: Mutex::new(Status {
@@ -165,14 +163,6 @@ impl Wal {
         let mut groups = lock(&self.shared.groups);
         let group = groups.entry(id).or_insert_with(|| Arc::new(Group::new(id)));
         GroupLog::new(self.shared.clone(), group.clone())
-    }
-
-    /// Enables [`GroupLog::compress`] until the log is closed. Releases before 0.5 cannot open a
-    /// log that contains compressed entries.
-    pub fn allow_compression(&self) {
-        self.shared
-            .allows_compression
-            .store(true, Ordering::Release);
     }
 
     /// Returns the groups that have records in the log, in ascending order.

@@ -214,17 +214,17 @@ mod tests {
             }),
             ..admin::WorkerStream::default()
         };
-        // A node of release 0.4 reports no version.
         for (reported, expected) in [
-            (Some("2"), [0, 9, 0]),
-            (Some(""), [0; 3]),
-            (None, [9, 9, 0]),
+            (("Charge", Some("2")), [0, 9, 0]),
+            (("Charge", Some("")), [0; 3]),
+            // Work that is not counted by name has no version either.
+            (("", None), [9, 9, 0]),
         ] {
             let work = admin::Work {
                 streams: vec![worker("1"), worker("2")],
                 recent: vec![admin::RecentWork {
-                    name: "Charge".to_owned(),
-                    version: reported.map(str::to_owned),
+                    name: reported.0.to_owned(),
+                    version: reported.1.map(str::to_owned),
                     mean_out: 9.0,
                     ..admin::RecentWork::default()
                 }],

@@ -5,9 +5,12 @@
 set -euo pipefail
 commit=dd2dedfb
 
-# These scenarios test the old upgrade paths rather than a user's program. Their current versions replace them.
+# These scenarios test upgrades from older releases rather than a user's program.
 python_exceptions=(
     --deselect=scenarios/test_deployments.py::test_no_version_has_drained_while_a_leader_cannot_count_activities
+    --deselect=scenarios/test_deployments.py::test_a_quiet_server_counts_its_instances_after_an_upgrade
+    '--deselect=scenarios/test_memory.py::test_starts_are_refused_at_every_node_until_workers_have_caught_up[before-the-upgrade-is-finished]'
+    --deselect=scenarios/test_rewinding_trees.py::test_during_the_upgrade_a_rewind_that_would_charge_twice_is_refused
     --deselect=scenarios/test_task_queues.py::test_a_cluster_takes_task_queues_after_its_upgrade
     --deselect=scenarios/test_waiting_work.py::test_a_backlog_of_release_0_3_is_indexed_despite_kills
     --ignore=scenarios/test_releases.py
@@ -17,8 +20,7 @@ here="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)"
 root="$(realpath "$here/../../..")"
 LONGHAUL_BIN="$(realpath "${LONGHAUL_BIN:-$root/target/release/longhaul}")"
 export LONGHAUL_BIN
-builds="${LONGHAUL_RELEASED_BUILD:-$commit}"
-if [[ "${builds%%:*}" != *"$commit"* ]]; then
+if [[ "${LONGHAUL_RELEASED_BUILD:-$commit}" != *"$commit"* ]]; then
     echo "$commit is no longer the previous release; update the commit and the exceptions in $here" >&2
     exit 1
 fi

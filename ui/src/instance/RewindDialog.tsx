@@ -43,7 +43,7 @@ export function RewindDialog({
   const options = { ...start, dropEvents, reopen: !hasFailed || choices.some((choice) => choice.reopen) };
   const plan = useQuery({ ...rewindPlan(hub, id, options), enabled: start !== undefined });
   const history = useQuery(steps(hub, id)).data?.items ?? [];
-  const starts = startsOf(history, plain.data, start);
+  const starts = startsOf(history, start);
   if (!needsStep) {
     starts.unshift([
       onlyFailed ? startOf(onlyFailed) : {},
@@ -61,7 +61,7 @@ export function RewindDialog({
       change("POST", `${path("hubs", hub, "orchestrations", id)}/rewind`, {
         ...fieldsOf(options),
         ...(reason && { reason }),
-        // A call number means something else in another execution. Both options need an upgraded cluster, as this field does.
+        // A call number means something else in another execution.
         ...((options.reopen || options.call) && { executionId: plan.data?.executionId }),
       }),
     onSuccess: () => {

@@ -4,7 +4,7 @@ import type { PhrasePart } from "../api/types";
 /** Characters that are not seen as themselves: they control, change the direction of text, or are blank. */
 export const HIDDEN = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\u2060-\u2065\u115f\u1160\u200b\u3164\ufeff\uffa0]/gu;
 
-/** Returns the parts of a text. A node of an earlier release sends none, and nothing in its text is a command. */
+/** Returns the parts of a text. They are optional in the API, and nothing in a text without them is a command. */
 export function partsOf(text: string, parts: PhrasePart[] | undefined): PhrasePart[] {
   return parts?.length ? parts : [{ kind: "text", text }];
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { RewindPlan, RunStep } from "../api/types";
+import type { RunStep } from "../api/types";
 import { command } from "./cli";
 import { eventNames, fieldsOf, flagsOf, startsOf } from "./rewinds";
 
@@ -10,16 +10,15 @@ test("requests and commands have only the options that apply", () => {
   expect(command("batch create", [], flagsOf(options))).toBe("longhaul batch create --reopen --from=pay --call=failed");
 });
 
-test("calls are numbered if their name repeats, and a cluster that is being upgraded offers only names", () => {
+test("calls are numbered if their name repeats", () => {
   const steps = [{ name: "reserve", call: 1 }, { name: "" }, { name: "pay", call: 1 }, { name: "pay", call: 2 }];
   const titles = (...known: Parameters<typeof startsOf>) => startsOf(...known).map(([, title]) => title);
-  expect(titles(steps as RunStep[], undefined, { from: "reserve" })).toEqual([
+  expect(titles(steps as RunStep[], { from: "reserve" })).toEqual([
     "Everything from reserve",
     "From reserve",
     "From pay, call 1",
     "From pay, call 2",
   ]);
-  expect(titles([], { steps: ["pay"] } as RewindPlan, undefined)).toEqual(["Everything from pay"]);
 });
 
 test("late events are listed by name, as far as the names are known", () => {

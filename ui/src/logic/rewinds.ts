@@ -1,5 +1,5 @@
 /** The steps from which a rewind can start, and the options that select them. */
-import type { LateEvents, RewindChoice, RewindPlan, RewindWarning, RunStep } from "../api/types";
+import type { LateEvents, RewindChoice, RewindWarning, RunStep } from "../api/types";
 import type { Option } from "./cli";
 
 /** Where a rewind starts. Without `from`, it starts at the failure, or where the instance was terminated. */
@@ -19,7 +19,7 @@ export interface RewindOptions extends Start {
 /** Maximum number of steps in a list to choose from. The timeline offers all of them. */
 const LISTED_MAX = 500;
 
-/** Returns the fields of a request. Unset ones are left out, because an older node rejects fields that it does not know. */
+/** Returns the fields of a request, without those that are unset or do not apply. */
 export function fieldsOf({ from, call, failedCall, dropEvents, onlyFailed, reopen }: RewindOptions) {
   return {
     ...(from && { from, ...(failedCall ? { failedCall } : call && { call }) }),
@@ -64,16 +64,12 @@ export const startOf = ({ from, call, onlyFailed }: RewindChoice): Start => ({ f
 export const restarts = (warnings: RewindWarning[] = []) => warnings.some(({ kind }) => kind === "restarts");
 
 /** Returns the steps to choose from, each with a title. `chosen` is always among them. */
-export function startsOf(steps: RunStep[], plan: RewindPlan | undefined, chosen: Start | undefined): [Start, string][] {
+export function startsOf(steps: RunStep[], chosen: Start | undefined): [Start, string][] {
   const calls = steps.filter((step) => step.call !== undefined);
   const repeated = new Set(calls.filter((step) => step.call! > 1).map((step) => step.name));
   const title = ({ from = "", call }: Start) =>
     call === undefined ? `Everything from ${from}` : `From ${from}${repeated.has(from) ? `, call ${call}` : ""}`;
-  // While the cluster is being upgraded, steps can only be chosen by name.
-  const starts: Start[] =
-    calls.length > 0
-      ? calls.slice(0, LISTED_MAX).map(({ name, call }) => ({ from: name, call }))
-      : (plan?.steps ?? []).map((from) => ({ from }));
+  const starts: Start[] = calls.slice(0, LISTED_MAX).map(({ name, call }) => ({ from: name, call }));
   if (chosen?.from && !starts.some((start) => keyOf(start) === keyOf(chosen))) starts.unshift(chosen);
   return starts.map((start) => [start, title(start)]);
 }

@@ -15,8 +15,6 @@ import { Open, State, Version } from "../versions/Version";
 
 const route = getRouteApi("/hubs/$hub/versions");
 
-const EARLIER_RELEASE = "nodes that run release 0.4 cannot count activities; upgrade all nodes";
-
 export function VersionsPage() {
   const { hub } = route.useParams();
   const { query, rows, totals } = useVersions(hub, SOON);
@@ -36,10 +34,8 @@ export function VersionsPage() {
         <Loaded query={query}>
           {({ summary, unreachableNodes }) => (
             <>
-              {!summary?.complete && (
-                <p className="note warning">
-                  The count is incomplete: {summary?.incompleteBecause ?? EARLIER_RELEASE}.
-                </p>
+              {!summary.complete && (
+                <p className="note warning">The count is incomplete: {summary.incompleteBecause}.</p>
               )}
               {unreachableNodes.length > 0 && (
                 <p className="note warning">
@@ -55,7 +51,7 @@ export function VersionsPage() {
                   rowKey={(row) => JSON.stringify(row.version ?? null)}
                 />
               ) : (
-                summary?.complete && (
+                summary.complete && (
                   <p className="soft">There is no remaining work, and no worker has reported its orchestrations.</p>
                 )
               )}

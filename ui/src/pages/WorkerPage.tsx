@@ -45,9 +45,7 @@ export function WorkerPage() {
               ))}
               {streams.length > 0 && <h2>Running now</h2>}
               {running === undefined ? (
-                <p className="soft">
-                  Work items are unavailable: a partition has not responded, or the upgrade is not finished.
-                </p>
+                <p className="soft">Work items are unavailable: a partition has not responded.</p>
               ) : running.length === 0 ? (
                 streams.length > 0 && <p className="soft">This worker is idle.</p>
               ) : (

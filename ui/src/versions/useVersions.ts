@@ -20,6 +20,6 @@ export function useVersions(hub: string, interval: number) {
   const { data } = query;
   const isOutdated = trouble(query) !== null;
   const rows = useMemo(() => shown(data?.items, isOutdated), [data, isOutdated]);
-  const totals = useMemo(() => shown(data?.summary?.versions, isOutdated), [data, isOutdated]);
+  const totals = useMemo(() => shown(data?.summary.versions, isOutdated), [data, isOutdated]);
   return { query, rows, totals };
 }

@@ -11,7 +11,7 @@ use super::{
 
 const CHANGELOG: &str = "CHANGELOG.md";
 const CHART: &str = "deploy/chart/Chart.yaml";
-const UPGRADES: &str = "docs/reference/releases.md";
+const UPGRADES: &str = "docs/operate/upgrades.md";
 
 /// Fails unless the checkout can be released with this tag. Prints the notes of the release.
 pub(super) fn run(root: &Path, tag: &str) -> Result<()> {
@@ -162,13 +162,13 @@ mod tests {
     #[test]
     fn release_needs_its_records_and_its_row() {
         let root = Path::new("..");
-        check_records(root, "0.3.0").expect("it is recorded");
-        let error = check_records(root, "0.2.0").expect_err("it has no bucket");
-        assert!(error.to_string().contains("buckets/0.2.0"), "{error}");
+        check_records(root, "0.5.0").expect("it is recorded");
+        let error = check_records(root, "0.4.0").expect_err("its surface is not kept");
+        assert!(error.to_string().contains("0.4.0/surface.txt"), "{error}");
         let record = read(&root.join("tests/releases/0.3.0/node-stopped.json")).expect("read");
         assert!(!is_made_by(&record, "0.4.0"));
 
-        check_upgrades(&read(&root.join(UPGRADES)).expect("read"), "0.4.0").expect("it is listed");
+        check_upgrades(&read(&root.join(UPGRADES)).expect("read"), "0.5.0").expect("it is listed");
         let page = "| 2.0 | unreleased | format 2 |\n| 1.0 | `v1.0` | format 1 |";
         check_upgrades(page, "1.0").expect("it is released");
         for version in ["2.0", "3.0"] {

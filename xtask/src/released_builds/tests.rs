@@ -15,10 +15,6 @@ edition = "2021"
 [[bin]]
 name = "longhaul"
 path = "server.rs"
-
-[[bin]]
-name = "xtask"
-path = "xtask.rs"
 "#;
 
 const LOCK_FILE: &str = r#"
@@ -47,7 +43,6 @@ impl Fixture {
         let fixture = Self { dir, store };
         fixture.write("repository/Cargo.toml", MANIFEST);
         fixture.write("repository/Cargo.lock", LOCK_FILE);
-        fixture.write("repository/xtask.rs", "fn main() {}");
         fixture.git(&["init", "--quiet"]);
         fixture
     }
@@ -66,7 +61,7 @@ impl Fixture {
     }
 
     /// Commits a server that prints the value of a Rust expression.
-    fn release(&self, expression: &str, rocksdb: RocksDb) -> Release {
+    fn release(&self, expression: &str) -> Release {
         let source = format!("fn main() {{ print!(\"{{}}\", {expression}) }}");
         self.write("repository/server.rs", &source);
         self.git(&["add", "."]);
@@ -74,7 +69,6 @@ impl Fixture {
         Release {
             version: "1.0.0",
             commit: self.git(&["rev-parse", "--short", "HEAD"]).leak(),
-            rocksdb,
         }
     }
 
@@ -94,100 +88,70 @@ fn printed_by_server(dir: &Path) -> String {
 }
 
 #[test]
-fn each_release_is_built_once_from_its_own_commit() {
+fn a_release_is_built_once_from_its_own_commit() {
     let mut fixture = Fixture::new();
-    let older = fixture.release("1", RocksDb::BuiltByCargo);
-    let newer = fixture.release("2", RocksDb::BuiltByCargo);
+    let release = fixture.release("1");
+    fixture.release("2");
     fixture.write("repository/server.rs", "not committed");
-    let releases = [newer, older];
 
-    fixture.store.build_missing(&releases).expect("built");
-    let printed = |release| printed_by_server(&fixture.unpack(release));
-    assert_eq!(releases.each_ref().map(printed), ["2", "1"]);
+    fixture.store.build_if_missing(&release).expect("built");
+    assert_eq!(printed_by_server(&fixture.unpack(&release)), "1");
     assert!(!fixture.store.cache.join("work").exists());
 
     fixture.store.cargo = "false".into();
-    fixture.store.build_missing(&releases).expect("cached");
-}
-
-#[test]
-fn rocksdb_of_the_first_release_is_linked_and_packed_if_it_is_shared() {
-    for (library, is_static) in [(SHARED_ROCKSDB, false), ("librocksdb.a", true)] {
-        let fixture = Fixture::new();
-        fixture.write(&format!("rocks db/{library}"), "");
-        let libraries = fixture.dir.path().join("rocks db");
-        let exports = format!("export ROCKSDB_LIB_DIR='{}'", libraries.display());
-        let xtask = format!("fn main() {{ println!({exports:?}) }}");
-        fixture.write("repository/xtask.rs", &xtask);
-        fixture.write(
-            "repository/.cargo/config.toml",
-            "alias.xtask = 'run --quiet --bin xtask --'",
-        );
-        let linked =
-            r#"format!("{} {}", env!("ROCKSDB_LIB_DIR"), option_env!("ROCKSDB_STATIC").is_some())"#;
-        let releases = [fixture.release(linked, RocksDb::ProvidedByXtask)];
-
-        fixture.store.build_missing(&releases).expect("built");
-        let unpacked = fixture.unpack(&releases[0]);
-        let expected = format!("{} {is_static}", libraries.display());
-        assert_eq!(printed_by_server(&unpacked), expected);
-        assert_eq!(unpacked.join(library).exists(), !is_static);
-    }
+    fixture.store.build_if_missing(&release).expect("cached");
 }
 
 #[test]
 fn given_archive_precedes_the_cache_and_needs_no_history() {
     let fixture = Fixture::new();
-    let [newest, older, ..] = RELEASES else {
-        panic!("there are several releases");
-    };
-    let name = |release: &Release| format!("longhaul-{}.tar.xz", release.commit);
-    let (given, cached) = (
-        format!("given/{}", name(newest)),
-        format!("cache/{}", name(older)),
-    );
-    for path in [&given, &cached, &format!("cache/{}", name(newest))] {
-        fixture.write(path, "");
+    for dir in ["cache", "given"] {
+        let path = format!("{dir}/longhaul-{}.tar.xz", PREVIOUS.commit);
+        fixture.write(&path, "");
+        assert_eq!(
+            fixture.store.archive(&PREVIOUS),
+            fixture.dir.path().join(path)
+        );
+        fixture
+            .store
+            .build_if_missing(&PREVIOUS)
+            .expect("it is there");
     }
-    let (store, dir) = (&fixture.store, fixture.dir.path());
-    assert_eq!(store.archive(newest), dir.join(given));
-    assert_eq!(store.archive(older), dir.join(cached));
-    store.build_missing(&RELEASES[..2]).expect("both are there");
 }
 
 #[test]
-fn shallow_clone_is_told_the_remedy_before_any_build() {
+fn shallow_clone_is_told_the_remedy() {
     let mut fixture = Fixture::new();
-    let older = fixture.release("1", RocksDb::BuiltByCargo);
-    let newer = fixture.release("2", RocksDb::BuiltByCargo);
+    let release = fixture.release("1");
+    fixture.release("2");
     let origin = format!("file://{}", fixture.store.repository.display());
     fixture.git(&["clone", "--quiet", "--depth=1", &origin, "../shallow"]);
     fixture.store.repository = fixture.dir.path().join("shallow");
-    let releases = [newer, older];
 
-    let error = fixture.store.build_missing(&releases).expect_err("shallow");
+    let error = fixture
+        .store
+        .build_if_missing(&release)
+        .expect_err("shallow");
     assert!(error.to_string().contains("git fetch --unshallow"));
-    assert_eq!(fixture.store.missing(&releases).len(), 2);
 
     fixture.git(&["fetch", "--quiet", "--unshallow"]);
-    fixture.store.require_commit(&releases[1]).expect("fetched");
+    fixture.store.require_commit(&release).expect("fetched");
 }
 
 #[test]
 fn failed_build_leaves_no_archive() {
     let mut fixture = Fixture::new();
-    let releases = [fixture.release("1", RocksDb::BuiltByCargo)];
+    let release = fixture.release("1");
     fixture.store.cargo = "false".into();
-    let error = fixture.store.build_missing(&releases).expect_err("fails");
+    let error = fixture.store.build_if_missing(&release).expect_err("fails");
     assert_eq!(error.to_string(), "cannot build release 1.0.0");
-    assert_eq!(fixture.store.missing(&releases).len(), 1);
+    assert!(!fixture.store.archive(&release).exists());
 }
 
 #[test]
-fn table_has_every_earlier_release_of_the_changelog() {
+fn the_previous_release_is_that_of_the_changelog() {
     let changelog = fs::read_to_string("../CHANGELOG.md").expect("read");
-    let headings = changelog.lines().filter_map(|it| it.strip_prefix("## "));
-    let earlier = headings.filter(|it| !it.starts_with(env!("CARGO_PKG_VERSION")));
-    let table: Vec<&str> = RELEASES.iter().map(|it| it.version).collect();
-    assert_eq!(table, earlier.collect::<Vec<_>>());
+    let mut headings = changelog.lines().filter_map(|it| it.strip_prefix("## "));
+    let previous = headings.find(|it| !it.starts_with(env!("CARGO_PKG_VERSION")));
+    assert_eq!(previous, Some(PREVIOUS.version));
 }

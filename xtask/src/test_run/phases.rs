@@ -30,7 +30,7 @@ pub(super) const PHASES: &[Phase] = &[
     Phase::new(Quick, "build", Compiles, "compiles the Rust tests and an unoptimized server", Call(rust_tests::build)).after(&["sources"]),
     Phase::new(Prerequisite, "ci-server", Compiles, "compiles a lightly optimized server with assertions", Call(work::ci_server)).after(&["sources"]),
     Phase::new(Prerequisite, "release", Compiles, "compiles the optimised server", Call(work::release)).after(&["sources"]),
-    Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the servers of earlier releases", Call(work::released_builds)),
+    Phase::new(Prerequisite, "released-builds", Compiles, "finds or compiles the server of the previous release", Call(work::released_builds)),
     Phase::new(Prerequisite, "ci-chaos", Compiles, "compiles the chaos tool with light optimization", Call(work::ci_chaos)).after(&["sources"]),
     Phase::new(Prerequisite, "ci-simulation", Compiles, "compiles the simulation with light optimization", Call(work::ci_simulation)).after(&["sources"]),
     Phase::new(Quick, "rust", Computes, "the Rust tests, and the corpora of the fuzz targets", Call(work::rust)).after(&["build"]).checks(2590),
@@ -41,9 +41,9 @@ pub(super) const PHASES: &[Phase] = &[
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(348)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
     // Its workers miss their time limits beside a browser.
-    suite("python", Computes, "the Python SDK, and the data and nodes of earlier releases", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(601),
+    suite("python", Computes, "the Python SDK, the data of all releases, and upgrades from the previous one", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(753),
     suite("previous-release", Computes, "the SDK scenarios of the previous release", &["tests/releases/previous/run.sh"]).after(&[SERVER, "released-builds"])
-        .needs(&["python3", "node", "javac", "mvn", "go"]).checks(1_100).only_in_complete_run(),
+        .needs(&["python3", "node", "javac", "mvn", "go"]).checks(1_097).only_in_complete_run(),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml"]),
@@ -75,7 +75,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("agents", Waits, "agents of Microsoft's Agent Framework", &["tests/sdk/agents/run.sh"]).needs(PYTHON).checks(4)
         .inputs(&["crates/http-api/src/agent.rs", "crates/engine/src/entity", "crates/engine/src/commands/entity", PYTHON_SUPPORT]),
     // Its many nodes make other suites miss their time limits. So it runs late, and beside none that computes.
-    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(109)
+    suite("kubernetes", Computes, "the chart in a real Kubernetes", &["tests/kubernetes/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(110)
         .inputs(&["deploy/chart/", "tests/install/binary.sh", "xtask/src/image/", "xtask/src/file_tree.rs", "crates/cli/src/kubernetes/", "crates/server/src/kubernetes_", "crates/admin/src/external_scaler",
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),

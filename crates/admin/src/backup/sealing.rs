@@ -16,7 +16,6 @@ use longhaul_engine::seal::Seal;
 use longhaul_node::backup::ContinuousBackup;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_routing::Router;
-use longhaul_types::{Feature, NeedsUpgrade};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 use wire::SealState;
@@ -56,11 +55,6 @@ impl Sealing<'_> {
         let backup = self.backup.ok_or_else(|| {
             Status::failed_precondition("sealing transfers the data to a standby through the continuous backup; set backup.url first")
         })?;
-        if !self.has_seals().await? {
-            return Err(Status::failed_precondition(
-                NeedsUpgrade(Feature::Seals).to_string(),
-            ));
-        }
         self.withdraw().await?;
         let sealing = async {
             self.set(Seal::Draining).await?;
@@ -79,17 +73,8 @@ impl Sealing<'_> {
     }
 
     pub(crate) async fn unseal(&self) -> Result<(), Status> {
-        // Nothing can have been sealed, and nodes of earlier releases do not know the command.
-        if !self.has_seals().await? {
-            return Ok(());
-        }
         self.withdraw().await?;
         self.set(Seal::Open).await
-    }
-
-    async fn has_seals(&self) -> Result<bool, Status> {
-        let catalog = self.cluster.read().await.map_err(unavailable)?;
-        Ok(catalog.level().has(Feature::Seals))
     }
 
     /// Makes sure that no standby takes the cluster for sealed. Fails if one has taken over.

@@ -25,8 +25,7 @@ pub(super) fn align(
     let mut lanes: Vec<BTreeMap<PartitionId, wire::Exchanged>> = Vec::new();
     let mut inherited = Vec::new();
     for copy in copies.iter_mut() {
-        // Nodes of release 0.2 do not count the partitions.
-        let known = copy.known_partitions.max(map.first().get().into());
+        let known = copy.known_partitions;
         let unknown = || {
             map.splits()
                 .filter(|(_, child)| u32::from(child.0) >= known)

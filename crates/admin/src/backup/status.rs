@@ -61,7 +61,6 @@ pub(crate) fn status(reports: &[&wire::NodeReport], partitions: u16) -> wire::Ba
         .filter_map(|it| it.backup.as_ref()?.status.as_ref())
     {
         all.url.clone_from(&of_node.url);
-        all.safe_ms = all.safe_ms.max(of_node.safe_ms);
         all.restorable_from_ms = all.restorable_from_ms.max(of_node.restorable_from_ms);
         all.read_back_ms = all.read_back_ms.max(of_node.read_back_ms);
         all.stored_bytes = all.stored_bytes.max(of_node.stored_bytes);
@@ -73,16 +72,8 @@ pub(crate) fn status(reports: &[&wire::NodeReport], partitions: u16) -> wire::Ba
     let uploads = uploads(reports, partitions).unwrap_or_default();
     all.oldest_base_ms = uploads.iter().map(|it| it.base_ms).min().unwrap_or(0);
     let checked = reports.iter().filter_map(|it| it.backup.as_ref()?.checked);
-    if let Some(newest) = checked.min_by_key(|it| it.age_ms.unwrap_or(u64::MAX)) {
-        all.safe_ms = newest.safe_ms;
-        return all;
-    }
-    // Until all nodes run a release with a checker, the uploads count as the nodes remember them.
-    let safe = uploads.iter().map(|it| it.safe_ms).min().unwrap_or(0);
-    // The first restorable time is that of the last base.
-    if all.safe_ms > 0 || uploads.iter().all(|it| it.base_ms <= safe) {
-        all.safe_ms = all.safe_ms.max(safe);
-    }
+    let newest = checked.min_by_key(|it| it.age_ms.unwrap_or(u64::MAX));
+    all.safe_ms = newest.map_or(0, |it| it.safe_ms);
     all
 }
 
@@ -177,21 +168,6 @@ mod tests {
                 partitions: led.iter().map(uploaded).collect(),
             }),
             ..wire::NodeReport::default()
-        }
-    }
-
-    #[test]
-    fn the_safe_time_is_the_lowest_of_all_partitions_and_never_goes_back() {
-        for (known, second, expected) in [
-            (0, vec![(1, 70, 20)], 50),
-            (0, vec![(1, 70, 60)], 0),
-            (30, vec![(1, 70, 60)], 50),
-            (0, vec![(1, 0, 0)], 0),
-            (30, vec![], 30),
-            (30, vec![(0, 90, 10), (1, 70, 20)], 70),
-        ] {
-            let reports = [&report(0, &[(0, 50, 10)]), &report(known, &second)];
-            assert_eq!(status(&reports, 2).safe_ms, expected, "{known} {second:?}");
         }
     }
 

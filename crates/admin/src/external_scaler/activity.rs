@@ -78,12 +78,7 @@ impl Activity {
         } = &self.trigger;
         self.loads.work.arrival(self.hub, work).await;
         if activation_age.is_zero() {
-            // A node of release 0.4 reports the arrival of any version, and does so again for as long as that work waits.
-            let is_active = work.version.is_none() || self.check().await;
-            if !is_active {
-                tokio::time::sleep(CHECK_INTERVAL).await;
-            }
-            return is_active;
+            return true;
         }
         // Workers that are there already may take the work before it is old enough.
         tokio::time::sleep((*activation_age).min(CHECK_INTERVAL)).await;

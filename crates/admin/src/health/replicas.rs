@@ -127,8 +127,7 @@ impl Observed<'_> {
         } else {
             return None;
         };
-        let advice = "the cluster splits them once all nodes have been up for 30 s, and none runs a release before 0.3 or has one in \
-                      node.compatible_with; with cluster.auto_split = false, run `longhaul partition split`";
+        let advice = "the cluster splits them once all nodes have been up for 30 s; with cluster.auto_split = false, run `longhaul partition split`";
         let noun = if partitions == 1 {
             "partition"
         } else {

@@ -25,9 +25,9 @@ pub(crate) fn oversized(cluster: &wire::Cluster, split_bytes: u64) -> Vec<wire::
                 id = partition.id,
                 mebibytes = partition.bytes >> 20,
             );
-            let advice = "look for an entity with many waiting operations (`longhaul entity list --transient`) or an \
-                          instance with many events, and spread that work over several IDs; or raise \
-                          cluster.split_size";
+            let advice = "look for an entity with many waiting operations (`longhaul entity list --transient`, which needs \
+                          the read permission) or an instance with many events, and spread that work over several IDs; \
+                          or raise cluster.split_size";
             finding(Severity::Note, FindingKind::PartitionOversized, what, advice)
         })
         .collect()

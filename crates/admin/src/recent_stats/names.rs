@@ -150,7 +150,11 @@ mod tests {
             (sum.running, sum.failed, sum.durations[0].count),
             (8, 11, 11)
         );
-        assert_eq!(merge([Some(within(60, None)), None]), None, "an older node");
+        assert_eq!(
+            merge([Some(within(60, None)), None]),
+            None,
+            "a node that is down"
+        );
         counts.record(at(40_000), HashMap::new());
         assert!(counts.0.is_empty());
     }

@@ -363,17 +363,17 @@ fn compatible_with_is_noted_once_all_nodes_run_the_same_release() {
     };
     let cluster = view(&of_nodes(3), true);
     let mut reports = vec![
-        (1, of("0.4.0", Release::V0_3)),
-        (2, of("0.4.0", Release::Current)),
+        (1, of("0.6.0", Release::V0_5)),
+        (2, of("0.6.0", Release::Current)),
     ];
     check(&cluster, &reports, &[]);
-    reports.push((3, of("0.3.0", Release::Current)));
+    reports.push((3, of("0.5.0", Release::Current)));
     check(
         &cluster,
         &reports,
-        &[(Note, "several-releases", "0.3.0 on n3")],
+        &[(Note, "several-releases", "0.5.0 on n3")],
     );
-    reports[2].1 = of("0.4.0", Release::V0_3);
-    let says = "on n1, n3, node.compatible_with is 0.3";
+    reports[2].1 = of("0.6.0", Release::V0_5);
+    let says = "on n1, n3, node.compatible_with is 0.5";
     check(&cluster, &reports, &[(Note, "upgrade-unfinished", says)]);
 }

@@ -188,8 +188,6 @@ fn activities_that_fail_more_often_than_not_are_reported() {
         work("Pay", 48, 50),
         work("Mail", 20, 50),
         work("Ship", 3, 3),
-        // Nodes of earlier releases do not count the runs.
-        work("Old", 48, 0),
     ];
     let found = failing(&all, &BTreeMap::from([(1, "orders".to_owned())]));
     let texts: Vec<&str> = found.iter().map(|it| &*it.what).collect();

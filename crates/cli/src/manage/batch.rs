@@ -256,7 +256,6 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         q: args.query.or_else(|| args.all.then(String::new)),
         root: args.root.then_some(true),
         instance_ids: listed.or(args.ids),
-        // Servers of earlier releases refuse fields that they do not know.
         zone,
         new_instance_ids: args.same_id.then_some(false),
         from: rewind.from,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use http::Method;
-use longhaul_auth::{HubPattern, Right};
 use longhaul_http_types::{
     ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, OnCodeMismatch,
     PauseRequest, encoded,
@@ -141,16 +140,8 @@ pub(super) async fn execute(
             let WatchedTarget { watch, target } = watched;
             let api = Api::open(&target)?;
             let path = format!("{HUBS}/{}", encoded(&name));
-            // A server of an earlier release counts the instances only for this call.
-            let counting = format!("{path}/orchestrations/counts");
-            let may_count = may_read(&api, &name).await;
             let look = async |clock| {
-                let counts = match may_count {
-                    true => Some(api.get(&counting, &[]).await?),
-                    false => None,
-                };
-                let mut hub: Hub = api.get(&path, &[]).await?;
-                hub.summary.counts = counts.or(hub.summary.counts);
+                let hub: Hub = api.get(&path, &[]).await?;
                 let table = one(&hub, &clock);
                 Ok(shown(&hub, table))
             };
@@ -259,23 +250,6 @@ pub(super) async fn execute(
         }
     }
     Ok(Outcome::Done)
-}
-
-/// Returns whether the caller has the right `read` in a task hub. It asks, because the audit log would record a refused attempt.
-async fn may_read(api: &Api, hub: &str) -> bool {
-    let Ok(caller) = api
-        .get::<longhaul_http_types::Session>("/api/v1/session", &[])
-        .await
-    else {
-        // Release 0.1 has no rights. Any other failure shows in the next request.
-        return true;
-    };
-    caller.hub_rights.iter().any(|it| {
-        it.hubs
-            .parse::<HubPattern>()
-            .is_ok_and(|hubs| hubs.fits(hub))
-            && it.rights.iter().any(|right| right == Right::Read.name())
-    })
 }
 
 fn list(hubs: &HubList) -> Document {

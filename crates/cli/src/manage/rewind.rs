@@ -10,7 +10,6 @@ use longhaul_http_types::{
 };
 
 use crate::document::{Document, Fit};
-use crate::exit_code::Failure;
 use crate::text::{one_line, or_dash};
 
 /// Options of a rewind.
@@ -56,7 +55,7 @@ fn call(text: &str) -> Result<Call, &'static str> {
 }
 
 impl RewindArgs {
-    /// Returns a request. It omits unset options, because servers of earlier releases reject fields that they do not know.
+    /// Returns a request that omits unset options.
     pub(super) fn request(&self) -> ReasonRequest {
         ReasonRequest {
             from: self.from.clone(),
@@ -92,19 +91,6 @@ impl RewindArgs {
         all.into_iter()
             .filter_map(|(name, value)| Some((name, value?)))
             .collect()
-    }
-
-    /// Returns whether the response to a request for a plan shows that the server has ignored options, as release 0.4 does.
-    pub(super) fn were_ignored(&self, plan: &Result<RewindPlan, Failure>) -> bool {
-        match plan {
-            Ok(plan) => {
-                plan.execution_id.is_none()
-                    && (self.call.is_some() || self.drop_events || self.reopen)
-            }
-            Err(failure) => {
-                self.reopen && failure.message == "only a failed orchestration can be rewound"
-            }
-        }
     }
 }
 
@@ -345,11 +331,7 @@ fn repeated(plan: &RewindPlan) -> Document {
     });
     let rows = Vec::from_iter(activities.chain(children).chain(messages));
     if rows.is_empty() {
-        return Document::from(match plan.execution_id {
-            Some(_) => "No step runs again.\n",
-            // Release 0.4 does not list messages.
-            None => "No activity or sub-orchestration runs again, but a failed entity call may.\n",
-        });
+        return Document::from("No step runs again.\n");
     }
     let mut document = Document::from("These run again:\n");
     let fit = Fit {

@@ -248,7 +248,6 @@ async fn change(
             api.in_hub(&["schedules", id, verb])
         }
     };
-    // Release 0.4 ignores the parameter and reports no outcome, which reads as queued.
     let path = format!("{path}?wait={WAIT_SECONDS}");
     let change: ScheduleChange = api.post(&path, request).await?;
     if let Some(warning) = &change.warning {

@@ -78,17 +78,25 @@ fn details(worker: &WorkerDetails, clock: &Clock) -> Document {
         ),
     ]);
     match &worker.running {
-        None => document.push("Cannot list this worker's work items: a partition did not respond, or an upgrade is in progress.\n"),
+        None => {
+            document.push("Cannot list this worker's work items: a partition did not respond.\n")
+        }
         Some(running) if running.is_empty() => {}
         Some(running) => {
-            let rows = running.iter().map(|it| vec![it.instance_id.clone(), it.name.clone(), clock.age(it.since)]);
+            let rows = running
+                .iter()
+                .map(|it| vec![it.instance_id.clone(), it.name.clone(), clock.age(it.since)]);
             let fit = Fit {
                 optional: &[],
                 names: &["RUNS"],
                 sentence: None,
             };
             document.push("\n");
-            document.push(Document::table(&["INSTANCE", "RUNS", "FOR"], rows.collect(), fit));
+            document.push(Document::table(
+                &["INSTANCE", "RUNS", "FOR"],
+                rows.collect(),
+                fit,
+            ));
         }
     }
     document

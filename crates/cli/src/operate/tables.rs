@@ -77,7 +77,7 @@ fn meta_group(cluster: &wire::Cluster) -> String {
     }
 }
 
-/// `longhaul cluster members` and `longhaul node list`: all nodes except those that have left the cluster.
+/// `longhaul node list`: all nodes except those that have left the cluster.
 pub(super) fn members(cluster: &wire::Cluster) -> Document {
     nodes(cluster.nodes.iter().filter(|node| !is_gone(node)))
 }
@@ -113,8 +113,6 @@ pub(super) fn nodes<'a>(nodes: impl Iterator<Item = &'a wire::Node>) -> Document
 
 /// `longhaul partition list`.
 pub(super) fn partitions(cluster: &wire::Cluster, is_abridged: bool) -> Document {
-    // Servers of release 0.2 report neither range, size nor load.
-    let known = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
     let has_wanted = !is_abridged
         || cluster
             .partitions
@@ -136,13 +134,9 @@ pub(super) fn partitions(cluster: &wire::Cluster, is_abridged: bool) -> Document
         );
         cells.extend([
             movement(cluster, partition),
-            known(range(partition)),
-            known(partition.range.map(|_| text::bytes(partition.bytes))),
-            known(
-                partition
-                    .range
-                    .map(|_| partition.commands_per_second.to_string()),
-            ),
+            or_dash(&range(partition).unwrap_or_default()),
+            text::bytes(partition.bytes),
+            partition.commands_per_second.to_string(),
         ]);
         cells
     });
@@ -175,7 +169,7 @@ fn replicas(cluster: &wire::Cluster, partition: &wire::Partition) -> String {
     }
 }
 
-/// Returns the hashes of a partition, unless the server is of an earlier release.
+/// Returns the hashes of a partition; `None` if the message has no valid range.
 pub(super) fn range(partition: &wire::Partition) -> Option<String> {
     let range = partition.range?;
     Some(HashRange::around(range.first, u8::try_from(range.bits).ok()?).to_string())

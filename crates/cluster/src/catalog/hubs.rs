@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_limiter::{Change, HubQueues, QUEUES_MAX};
-use longhaul_types::{Feature, HubId, HubName, OnCodeMismatch, limits};
+use longhaul_types::{HubId, HubName, OnCodeMismatch, limits};
 
 use super::Refusal;
 
@@ -47,17 +47,6 @@ pub enum HubSetting {
     Retention(Option<Keep>),
     /// For [`HubSettings::on_code_mismatch`].
     OnCodeMismatch(Option<OnCodeMismatch>),
-}
-
-impl HubSetting {
-    /// Returns the feature that all nodes need before the catalog may contain this change.
-    #[must_use]
-    pub fn feature(self) -> Feature {
-        match self {
-            Self::PayloadBytes(_) | Self::Retention(_) => Feature::HubSettings,
-            Self::OnCodeMismatch(_) => Feature::CodeMismatchHolds,
-        }
-    }
 }
 
 /// How long ended instances are kept.

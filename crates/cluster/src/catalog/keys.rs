@@ -98,7 +98,7 @@ impl Keys {
         &self.revocations
     }
 
-    /// Returns whether earlier releases, which do not know keys, can read a catalog with this content.
+    /// Returns whether there has never been a key or a revocation.
     pub(crate) fn is_unused(&self) -> bool {
         *self == Self::default()
     }

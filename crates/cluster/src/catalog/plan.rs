@@ -81,8 +81,7 @@ impl Plan {
             .collect()
     }
 
-    /// Returns the moves that lead towards the wanted placement; none while a move is in progress. Nodes of release 0.2 accept
-    /// only the first one.
+    /// Returns the moves that lead towards the wanted placement; none while a move is in progress.
     #[must_use]
     pub fn next_moves(&self) -> Vec<Move> {
         let missing = |from: &[NodeId], of: &[NodeId]| {

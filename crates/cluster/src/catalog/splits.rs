@@ -4,7 +4,7 @@
 //!   BeginSplit ─► the replicas prepare ─► the parent's group commits `Split` ─► the child elects a leader ─► EndSplit
 //! ```
 
-use longhaul_types::{Feature, PartitionId, PartitionMap};
+use longhaul_types::{PartitionId, PartitionMap};
 
 use super::{Catalog, Plan, Refusal, Reply};
 
@@ -59,7 +59,7 @@ impl Catalog {
             .get(usize::from(parent.0))
             .filter(|it| it.moving.is_none() && !it.voters.is_empty());
         let plan = plan
-            .filter(|_| is_next && self.level().has(Feature::Splits))
+            .filter(|_| is_next && !self.has_legacy_placement())
             .ok_or(Refusal::Outdated(parent))?;
         self.plans.push(plan.of_child());
         self.splitting = Some(parent);

@@ -94,10 +94,7 @@ impl Pass<'_> {
                 .get(node)
                 .is_some_and(|since| *since >= after)
         };
-        if after.is_zero()
-            || self.catalog.places_on_ring()
-            || !self.observed.busy.keys().any(is_due)
-        {
+        if after.is_zero() || !self.observed.busy.keys().any(is_due) {
             return None;
         }
         let loads = &self.loads();

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use longhaul_types::{Feature, NodeId, PartitionId, limits};
+use longhaul_types::{NodeId, PartitionId, limits};
 
 use super::{Contact, Observed, Pass, Size, Step, UsualDensity};
 use crate::catalog::{Catalog, Command, MemberState};
@@ -13,8 +13,6 @@ const PARTITIONS_PER_NODE: usize = 4;
 /// The reason why a partition cannot be split now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Nodes may still run a release without splits, or go back to one.
-    Upgrade,
     /// This partition is being split.
     OtherSplit(PartitionId),
     /// The cluster has the most partitions possible, or the partition the smallest range.
@@ -39,9 +37,9 @@ pub fn obstacle(
     partition: PartitionId,
 ) -> Option<Obstacle> {
     let lost = || catalog.map.all().find(|id| catalog.is_lost(*id));
-    let of_cluster = (!catalog.level().has(Feature::Splits))
-        .then_some(Obstacle::Upgrade)
-        .or(catalog.splitting.map(Obstacle::OtherSplit))
+    let of_cluster = catalog
+        .splitting
+        .map(Obstacle::OtherSplit)
         .or_else(|| {
             catalog
                 .map

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::catalog::{Addresses, ClusterSpec, Join, Reply};
-use longhaul_types::PartitionCount;
+use longhaul_types::{FeatureLevel, PartitionCount};
 
 const PARTITIONS: u16 = 8;
 const REPLICAS: usize = 3;
@@ -29,8 +29,6 @@ enum Event {
     Die(usize),
     /// The next change of voters stops halfway.
     Tear,
-    /// The last node of release 0.2 is upgraded.
-    Upgrade,
 }
 
 struct World {
@@ -52,12 +50,13 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let catalog = Catalog::new(ClusterSpec {
+        let mut catalog = Catalog::new(ClusterSpec {
             cluster_id: [1; 16],
             partitions: PartitionCount::new(PARTITIONS).expect("a power of two"),
             replicas: u8::try_from(REPLICAS).expect("small"),
             token_key: [2; 32],
         });
+        catalog.apply(Command::RaiseProtocol(FeatureLevel::CURRENT.protocol()));
         Self {
             catalog,
             up: BTreeMap::new(),
@@ -90,7 +89,6 @@ impl World {
             }
             Event::Die(survives) => self.survives = survives,
             Event::Tear => self.torn = true,
-            Event::Upgrade => drop(self.catalog.apply(Command::RaiseProtocol(6))),
         }
     }
 
@@ -338,7 +336,6 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..PARTITIONS, pick.clone()).prop_map(|(partition, pick)| Event::Elect(partition, pick)),
         2 => pick.prop_map(Event::Die),
         2 => Just(Event::Tear),
-        3 => Just(Event::Upgrade),
     ]
 }
 
@@ -377,7 +374,6 @@ proptest! {
 
 fn settled(nodes: u8) -> World {
     let mut world = World::new();
-    world.happen(Event::Upgrade);
     (0..nodes).for_each(|_| world.join());
     world.come_to_rest();
     world
@@ -518,7 +514,6 @@ fn replicas_stay_in_all_zones_while_the_cluster_grows() {
         zones: 3,
         ..World::new()
     };
-    world.happen(Event::Upgrade);
     (0..3).for_each(|_| world.join());
     world.come_to_rest();
     (0..9).for_each(|_| world.join());
@@ -533,22 +528,6 @@ fn replicas_stay_in_all_zones_while_the_cluster_grows() {
         }
     }
     assert!((1..=12).all(|node| world.catalog.held_by(NodeId(node)).count() == 2));
-}
-
-#[test]
-fn beside_release_0_2_replicas_go_to_their_places_on_the_ring() {
-    let mut world = World::new();
-    for _ in 0..2 {
-        (0..3).for_each(|_| world.join());
-        world.come_to_rest();
-    }
-    let candidates = Vec::from_iter((1..=6).map(|id| Candidate {
-        node: NodeId(id),
-        zone: None,
-    }));
-    let ring = Placement::new(world.catalog.spec.partitions, REPLICAS, &candidates);
-    let wanted = world.catalog.plans.iter().map(|it| it.wanted.clone());
-    assert_eq!(Vec::from_iter(wanted), ring.into_replicas());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Handles the requests of other nodes about the cluster.
 
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,11 +9,11 @@ use futures::future::BoxFuture;
 use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcHandler};
 use longhaul_proto::cluster::v1::{self as proto, answer, request};
 use longhaul_replication::{ProposeError, ReadError};
-use longhaul_types::{Feature, NeedsUpgrade, NodeId, PartitionMap};
+use longhaul_types::{NodeId, PartitionMap};
 use prost::Message;
 
 use super::{Inner, RequestId};
-use crate::catalog::{Catalog, Command, Join, Refusal, Reply};
+use crate::catalog::{Command, Join, Refusal, Reply};
 use crate::codec::{self, DecodeFault};
 use crate::controller::Contact;
 
@@ -189,12 +189,6 @@ impl Inner {
         if self.current().is_none() && !matches!(command, Command::Found { .. }) {
             return Err(not_now("the cluster has not been founded yet"));
         }
-        if self.is_new_to_others(&command) {
-            let refusal = NeedsUpgrade(Feature::Keys);
-            return Err(not_now(format!(
-                "{refusal}; also start the nodes that are down"
-            )));
-        }
         let entry = codec::encode_entry(request, &self.as_replacement(command));
         match self.group.propose(term, entry).await {
             Ok(position) => match self.copy.take_reply(position) {
@@ -212,17 +206,6 @@ impl Inner {
             }
             Err(error @ ProposeError::Unknown) => Err(answer::Kind::Unknown(error.to_string())),
         }
-    }
-
-    /// Returns whether nodes of an earlier release, which would stop at this command, may be among the members. Once there
-    /// is a key, there are none, because these cannot read the catalog.
-    fn is_new_to_others(&self, command: &Command) -> bool {
-        let is_new = matches!(command, Command::PutKey(_) | Command::EndSessions(_));
-        let all_have_keys = |catalog: Arc<Catalog>| {
-            !catalog.keys.is_unused()
-                || Feature::Keys.is_available(catalog.level(), || self.rpc.common_version())
-        };
-        is_new && !self.current().is_some_and(all_have_keys)
     }
 
     /// Turns the request to join under the name of a silent node into a replacement of that node.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use longhaul_proto::cluster::v1::{self as proto, answer, request::Kind};
-use longhaul_types::{NodeId, PartitionId};
+use longhaul_types::{FeatureLevel, NodeId, PartitionId};
 use tokio::time::{self, Instant};
 
 use super::{
@@ -56,7 +56,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
         }
         let begun = Instant::now();
         let now = catalog.borrow_and_update().clone();
-        if let Some(now) = &now {
+        // An older catalog is about to be raised, and would reject some of the controller's decisions.
+        if let Some(now) = now
+            .as_ref()
+            .filter(|it| it.level() >= FeatureLevel::BASELINE)
+        {
             inner.run_pass(now, &mut memory).await;
         }
         let interval = if now.is_some_and(|it| it.splitting.is_some()) {

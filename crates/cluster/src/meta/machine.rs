@@ -121,6 +121,14 @@ fn write(file: &DurableFile, state: &Bytes) -> Result<(), MachineFault> {
     }
 }
 
+/// Returns the catalog in a node's file, which may lack the latest changes. Blocks.
+///
+/// # Errors
+/// The file is damaged.
+pub fn read_checkpoint(file: DurableFile) -> Result<Option<Arc<Catalog>>, MachineFault> {
+    Ok(CatalogMachine::open(file)?.state.catalog)
+}
+
 /// Returns the catalog of a node that does not run: that in its file, with all entries of its log, committed or not. Blocks.
 ///
 /// # Errors

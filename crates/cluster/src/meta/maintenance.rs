@@ -65,19 +65,23 @@ pub(super) async fn keep_checkpoints(inner: Arc<Inner>) {
 
 /// Records in the catalog the newest protocol version that all members speak, whenever this node leads and sees a newer one.
 pub(super) async fn raise_protocol(inner: Arc<Inner>) {
-    let recorded = || inner.current().map(|it| it.level()).unwrap_or_default();
-    // Short at first, so that a new node has all features by the time its first client connects.
-    let mut pause = Duration::from_millis(1);
-    while recorded() < FeatureLevel::CURRENT {
-        if inner.leads().is_ok()
-            && let Some(level) = inner.level_of_members().filter(|it| *it > recorded())
-        {
+    let (mut catalog, mut leadership) = (inner.copy.catalog(), inner.group.leadership());
+    loop {
+        let recorded = catalog.borrow_and_update().as_ref().map(|it| it.level());
+        if recorded == Some(FeatureLevel::CURRENT) {
+            break;
+        }
+        let level = inner.level_of_members();
+        if inner.leads().is_ok() && recorded.is_some_and(|it| it < level) {
             // If this fails, it is repeated.
             let raise = Command::RaiseProtocol(level.protocol());
             drop(inner.propose(raise).await);
         }
-        time::sleep(pause).await;
-        pause = (pause + pause / 4).min(PROTOCOL_INTERVAL);
+        tokio::select! {
+            Ok(()) = catalog.changed() => {}
+            Ok(()) = leadership.changed() => {}
+            () = time::sleep(PROTOCOL_INTERVAL) => {}
+        }
     }
     std::future::pending().await
 }
@@ -166,8 +170,8 @@ async fn introduce(inner: &Inner) -> bool {
 }
 
 impl Inner {
-    /// Returns the level that the links show; `None` unless this node keeps links with all members.
-    fn level_of_members(&self) -> Option<FeatureLevel> {
+    /// Returns the level that all members are known to have. That is at least the baseline, because older nodes cannot connect.
+    fn level_of_members(&self) -> FeatureLevel {
         // The common version covers only the nodes with which this node keeps links.
         let contacts = self.contacts();
         let all_are_linked = self.current().is_some_and(|catalog| {
@@ -176,7 +180,10 @@ impl Inner {
                 .present()
                 .all(|(node, _)| contacts.contains_key(&node))
         });
-        all_are_linked.then(|| FeatureLevel::of_protocol(self.rpc.common_version()))
+        match all_are_linked {
+            true => FeatureLevel::of_protocol(self.rpc.common_version()),
+            false => FeatureLevel::BASELINE,
+        }
     }
 
     fn to_keep(&self) -> BTreeSet<NodeId> {

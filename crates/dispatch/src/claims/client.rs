@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use longhaul_types::{Feature, HashRange, NodeId, PartitionId, PartitionMap};
+use longhaul_types::{HashRange, NodeId, PartitionId};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -19,9 +19,6 @@ use crate::{EncodedItem, LeaseHolder, StreamLease, StreamLeases, StreamState, Ur
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// Pause before a refused stream claims again by itself, while leaders of 0.3.0 or earlier may be among the nodes. These do not
-/// always send a notice when a refusal ends.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 /// How long a new leader waits for other nodes to report their leases.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long this node waits for the responses to its open claims before it reports leases to a new leader.
@@ -43,23 +40,16 @@ struct Shared {
     runtime: Handle,
     /// Leases of this node's streams that no leader on this node knows.
     leases: StreamLeases,
-    /// The partitions before any split, for leaders that do not name their range.
-    first_map: PartitionMap,
 }
 
 impl Client {
     /// Must be called within a tokio runtime.
-    pub(super) fn new(
-        leases: StreamLeases,
-        first_map: PartitionMap,
-        transport: Arc<dyn ClaimTransport>,
-    ) -> Self {
+    pub(super) fn new(leases: StreamLeases, transport: Arc<dyn ClaimTransport>) -> Self {
         Self(Arc::new(Shared {
             registry: Mutex::new(Registry::new(leases.clone())),
             transport,
             runtime: Handle::current(),
             leases,
-            first_map,
         }))
     }
 
@@ -101,13 +91,7 @@ impl Client {
     }
 
     async fn given(&self, ticket: Ticket, given: Given) {
-        let kinds = given.kinds.iter().flatten();
-        let pause = if kinds.clone().any(|it| it.has_left_fan_out) {
-            Some(FAN_OUT_PAUSE)
-        } else {
-            let is_refused = kinds.clone().any(|it| it.refused);
-            (is_refused && self.0.transport.has_older_nodes()).then_some(REFUSAL_PAUSE)
-        };
+        let has_left_fan_out = given.kinds.iter().flatten().any(|it| it.has_left_fan_out);
         let (undeliverable, message) = {
             let mut registry = self.0.registry.lock();
             let undeliverable =
@@ -116,8 +100,8 @@ impl Client {
         };
         self.give_back(undeliverable);
         self.unsubscribe(message);
-        if let Some(pause) = pause {
-            tokio::time::sleep(pause).await;
+        if has_left_fan_out {
+            tokio::time::sleep(FAN_OUT_PAUSE).await;
             self.0.registry.lock().end_refusal(ticket);
         }
     }
@@ -177,11 +161,8 @@ impl Client {
         &self,
         leader: NodeId,
         partition: PartitionId,
-        range: Option<HashRange>,
+        range: HashRange,
     ) {
-        let Some(range) = range.or(self.0.first_map.range(partition)) else {
-            return;
-        };
         let reporting = self.clone().report_leases_to(leader, partition, range);
         // In a separate task, so that the slots stay correct if the leader cancels its request. The task does not
         // panic.
@@ -254,11 +235,9 @@ impl Client {
 
     pub(super) async fn announce_stop(&self, leases: Vec<StreamLease>) {
         let transport = &self.0.transport;
-        if transport.all_nodes_have(Feature::LeaseTakeover) {
-            let links = self.0.registry.lock().links();
-            let tell = |link| transport.tell(link, Ask::Stopping(leases.clone()));
-            ask_all(links, tell, STOP_TIMEOUT).await;
-        }
+        let links = self.0.registry.lock().links();
+        let tell = |link| transport.tell(link, Ask::Stopping(leases.clone()));
+        ask_all(links, tell, STOP_TIMEOUT).await;
     }
 }
 

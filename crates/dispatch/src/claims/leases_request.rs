@@ -7,10 +7,10 @@ use longhaul_types::{HashRange, PartitionId};
 pub struct LeasesRequest {
     /// The partition.
     pub partition: PartitionId,
-    /// Its hashes. Releases before 0.3 do not send them.
-    pub range: Option<HashRange>,
-    /// The term of its leader. Releases before 0.4 do not send it.
-    pub term: Option<u64>,
+    /// Its hashes.
+    pub range: HashRange,
+    /// The term of its leader.
+    pub term: u64,
 }
 
 impl LeasesRequest {
@@ -18,9 +18,9 @@ impl LeasesRequest {
     /// partition in a later term, or a half of it after a split that the replica has not applied.
     #[must_use]
     pub fn supersedes(&self, partition: PartitionId, range: HashRange, term: u64) -> bool {
-        let is_successor = self.partition == partition && self.term > Some(term);
-        let is_part = |theirs: HashRange| range.covers(theirs) && theirs != range;
-        is_successor || self.range.is_some_and(is_part)
+        let is_successor = self.partition == partition && self.term > term;
+        let is_part = range.covers(self.range) && self.range != range;
+        is_successor || is_part
     }
 }
 
@@ -33,22 +33,13 @@ mod tests {
         let [ours, other] = HashRange::around(0, 0).halves();
         let [lower, upper] = ours.halves();
         for (sender, partition, range, term, supersedes) in [
-            ("the successor", 0, Some(ours), Some(6), true),
-            ("a deposed leader", 0, Some(ours), Some(4), false),
-            ("a leader of 0.3.0", 0, Some(ours), None, false),
-            ("a leader of 0.2.0", 0, None, None, false),
-            ("another partition", 1, Some(other), Some(6), false),
-            ("the child", 2, Some(upper), Some(1), true),
-            ("the child, with 0.3.0", 2, Some(upper), None, true),
-            ("the lower half, with 0.3.0", 0, Some(lower), None, true),
-            ("a grandchild", 3, Some(upper.halves()[1]), Some(1), true),
-            (
-                "a late parent",
-                1,
-                Some(HashRange::around(0, 0)),
-                Some(6),
-                false,
-            ),
+            ("the successor", 0, ours, 6, true),
+            ("a deposed leader", 0, ours, 4, false),
+            ("another partition", 1, other, 6, false),
+            ("the child", 2, upper, 1, true),
+            ("the lower half", 0, lower, 5, true),
+            ("a grandchild", 3, upper.halves()[1], 1, true),
+            ("a late parent", 1, HashRange::around(0, 0), 6, false),
         ] {
             let request = LeasesRequest {
                 partition: PartitionId(partition),

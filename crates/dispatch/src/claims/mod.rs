@@ -30,7 +30,7 @@ mod transport;
 
 use std::sync::Arc;
 
-use longhaul_types::{NodeId, PartitionMap};
+use longhaul_types::NodeId;
 use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Client, RemotePoller};
@@ -53,19 +53,10 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Lets all streams that open from now on claim work of other nodes. `first_map` has the partitions before any split. Must be
-    /// called once per node, within a tokio runtime.
+    /// Lets all streams that open from now on claim work of other nodes. Must be called once per node, within a tokio runtime.
     #[must_use]
-    pub fn start(
-        worker_streams: &WorkerStreams,
-        first_map: PartitionMap,
-        transport: Arc<dyn ClaimTransport>,
-    ) -> Self {
-        let client = Client::new(
-            worker_streams.leases().clone(),
-            first_map,
-            transport.clone(),
-        );
+    pub fn start(worker_streams: &WorkerStreams, transport: Arc<dyn ClaimTransport>) -> Self {
+        let client = Client::new(worker_streams.leases().clone(), transport.clone());
         worker_streams.set_client(client.clone());
         let mut reminding = JoinSet::new();
         reminding.spawn(client.remind_streams());
@@ -99,7 +90,7 @@ impl Claims {
 
     /// Handles a new leader's request for leases. Returns when the leader has taken them over.
     pub async fn tell_leases(&self, leader: NodeId, request: LeasesRequest) {
-        self.server.yield_to(&request).await;
+        self.server.yield_to(&request);
         self.client
             .tell_leases(leader, request.partition, request.range)
             .await;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use longhaul_types::{HubId, PartitionId};
+use longhaul_types::HubId;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -38,9 +38,6 @@ const ITEM_BYTES_MAX: usize = 48 << 20;
 
 /// Maximum number of items that are taken before the size of the response is checked.
 const ITEMS_AT_ONCE: u32 = 16;
-
-/// How long a replica may take to notice that it is no longer the leader, if its successor does not name a term.
-const STEP_DOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Handles claims. Cheap to clone.
 #[derive(Clone)]
@@ -196,26 +193,9 @@ impl Server {
 
     /// Makes the leaders here that a new leader supersedes give up their work. Only then can the leases that they know be
     /// reported to it.
-    pub(super) async fn yield_to(&self, request: &LeasesRequest) {
+    pub(super) fn yield_to(&self, request: &LeasesRequest) {
         for partition in self.0.worker_streams.partitions().iter() {
             partition.yield_to(request);
-        }
-        if request.term.is_none() {
-            self.step_down(request.partition).await;
-        }
-    }
-
-    /// Waits until the replica here has noticed that another one leads.
-    async fn step_down(&self, partition: PartitionId) {
-        let stepping_down = self.0.worker_streams.step_down(partition);
-        if tokio::time::timeout(STEP_DOWN_TIMEOUT, stepping_down)
-            .await
-            .is_err()
-        {
-            tracing::warn!(
-                %partition,
-                "the replica here has not noticed in time that another node leads; the new leader may miss leases"
-            );
         }
     }
 

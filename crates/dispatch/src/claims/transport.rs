@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use longhaul_types::{Feature, HubId, NodeId};
+use longhaul_types::{HubId, NodeId};
 
 use super::LeasesRequest;
 use super::messages::{Ask, Claim, Given, Leased, Notice};
@@ -47,10 +47,4 @@ pub trait ClaimTransport: Send + Sync + 'static {
     /// # Errors
     /// The reason why the item cannot be encoded.
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String>;
-
-    /// Returns whether all nodes speak a protocol version that has the feature.
-    fn all_nodes_have(&self, feature: Feature) -> bool;
-
-    /// Returns whether some node may run a release before 0.4.
-    fn has_older_nodes(&self) -> bool;
 }

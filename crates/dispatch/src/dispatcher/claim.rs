@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use longhaul_engine::dispatch::Past;
 use longhaul_engine::{Now, ReadBudget, TableFault, Tables, trace};
-use longhaul_types::{Feature, HubId, Timestamp, span_targets};
+use longhaul_types::{HubId, Timestamp, span_targets};
 
 use super::{Dispatcher, Position};
 use crate::claimable::Claimable;
@@ -300,13 +300,7 @@ impl Claim<'_> {
             }
             return Ok(None);
         };
-        if tracing::event_enabled!(target: span_targets::DELIVERED, tracing::Level::TRACE)
-            && self
-                .tables
-                .partition()
-                .level
-                .has(Feature::TracedCompletions)
-        {
+        if tracing::event_enabled!(target: span_targets::DELIVERED, tracing::Level::TRACE) {
             add_trace_to_token(&mut claimed);
         }
         if let Some(bytes) = unreceivable(&class, &claimed, worker) {
@@ -337,7 +331,7 @@ impl Claim<'_> {
         charge: Option<Box<Charge>>,
     ) -> Delivery {
         let (dispatcher, stream) = (&mut *self.dispatcher, self.request.stream);
-        let (item, class, level) = (&lease.item, &lease.class, self.tables.partition().level);
+        let (item, class) = (&lease.item, &lease.class);
         let mut delivery = Delivery {
             waited: dispatcher
                 .tracker
@@ -350,16 +344,12 @@ impl Claim<'_> {
             Claimed::Activity {
                 alias, suspicion, ..
             } => {
-                delivery.has_alias = stream.needs_task_aliases() && level.has(Feature::TaskAliases);
+                delivery.has_alias = stream.needs_task_aliases();
                 *alias = delivery.has_alias.then(|| lease.task_alias()).flatten();
                 *suspicion = class.suspicion;
             }
             Claimed::Turn { turn, .. } if turn.past == Past::Streamed => {
-                // Nodes of earlier releases do not report that they have sent a history.
-                delivery.history = match level.has(Feature::HistoryReceipts) {
-                    true => HistoryFetch::Incomplete,
-                    false => HistoryFetch::Sent,
-                };
+                delivery.history = HistoryFetch::Incomplete;
             }
             _ => {}
         }

@@ -58,7 +58,10 @@ impl Fixture {
     fn with(redelivery: RedeliveryPolicy) -> Self {
         let dispatcher = Dispatcher::new(Tenure::of_whole(1), tokens(), redelivery);
         Self {
-            tables: MemTables::new(PartitionState::new(PartitionId(0), one_partition())),
+            tables: MemTables::new(PartitionState {
+                level: longhaul_types::FeatureLevel::CURRENT,
+                ..PartitionState::new(PartitionId(0), one_partition())
+            }),
             dispatcher,
             worker_streams: WorkerStreams::default(),
             now: Timestamp {

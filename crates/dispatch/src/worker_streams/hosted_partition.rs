@@ -3,7 +3,6 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use longhaul_types::{HashRange, HubId, NodeId, PartitionId};
 
 use crate::claims::LeasesRequest;
@@ -57,9 +56,6 @@ pub trait HostedPartition: Send + Sync + 'static {
     /// Hands the leases to the worker streams, and leases nothing more, if the sender of the request
     /// [supersedes](LeasesRequest::supersedes) the leader here. Does not wait for a disk.
     fn yield_to(&self, request: &LeasesRequest);
-
-    /// Waits until the replica does not lead, and has handed its leases to the worker streams.
-    fn until_stepped_down(&self) -> BoxFuture<'_, ()>;
 }
 
 impl dyn HostedPartition {

@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use longhaul_types::{HubId, NodeId, PartitionId};
+use longhaul_types::{HubId, NodeId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -250,16 +250,6 @@ impl WorkerStreams {
         &self.0.leases
     }
 
-    /// Waits until this node's replica of a partition, if there is one, has ended its leadership. After that,
-    /// [`WorkerStreams::leases`] contains its leases.
-    pub(crate) async fn step_down(&self, id: PartitionId) {
-        let partitions = self.partitions();
-        let Some(partition) = partitions.iter().find(|it| it.id() == id) else {
-            return;
-        };
-        partition.until_stepped_down().await;
-    }
-
     /// Returns the leases that no other node may know after this one has stopped. Their workers are marked as
     /// reconnecting.
     pub(crate) fn leases_at_stop(&self) -> Vec<StreamLease> {
@@ -288,8 +278,8 @@ impl WorkerStreams {
         if let Some(client) = self.0.client.get() {
             let request = LeasesRequest {
                 partition: partition.id(),
-                range: Some(partition.range()),
-                term: Some(term),
+                range: partition.range(),
+                term,
             };
             client.request_leases(request).await;
         }

@@ -1,4 +1,4 @@
-//! Converts the answer of a client that runs entity operations itself into the same command as a worker's results.
+//! Converts the response of a client that runs entity operations itself into the same command as a worker's results.
 
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Timestamp};
@@ -18,7 +18,7 @@ pub struct ComputedBatch {
     pub state: Option<Bytes>,
     /// Messages that the operations sent, including their results.
     pub messages: Vec<ClientMessage>,
-    /// Identifies the answer: see [`crate::Entity::answered`].
+    /// Identifies the response: see [`crate::Entity::answered`].
     pub answer: u64,
 }
 
@@ -54,22 +54,26 @@ pub fn from_computed(
     if done > given {
         return Err(TooManyDone { done, given });
     }
-    let mut answers = vec![Bytes::new(); done];
+    let mut responses = vec![Bytes::new(); done];
     let mut messages = Vec::with_capacity(batch.messages.len());
     let mut dropped = Vec::new();
     for posted in batch.messages {
-        if let Content::Event(answer) | Content::Answer { answer, .. } = &posted.content
-            && let Some(operation) = answered(context, &answers, answer)
+        if let Content::Event(response)
+        | Content::Answer {
+            answer: response, ..
+        } = &posted.content
+            && let Some(operation) = operation_of(context, &responses, response)
         {
-            answers[operation] = answer.clone();
+            responses[operation] = response.clone();
             continue;
         }
         dropped.extend(undeliverable(&posted));
         messages.extend(posted.message(context.key.hub, None, at, fresh));
     }
-    let failed = context.names.iter().zip(&answers);
-    let failed = failed.filter(|(_, answer)| matches!(read(answer), Stored::OperationFailed(_)));
-    let failed = failed.map(|(name, answer)| (name, failure_of(answer).unwrap_or_default()));
+    let failed = context.names.iter().zip(&responses);
+    let failed =
+        failed.filter(|(_, response)| matches!(read(response), Stored::OperationFailed(_)));
+    let failed = failed.map(|(name, response)| (name, failure_of(response).unwrap_or_default()));
     let failures = Failures {
         failed: FailureCount::of(at, failed),
         dropped: FailureCount::of(at, dropped),
@@ -78,7 +82,7 @@ pub fn from_computed(
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Set(batch.state),
-        answers,
+        answers: responses,
         messages,
         answer: batch.answer,
         failures,
@@ -95,11 +99,11 @@ fn undeliverable(posted: &ClientMessage) -> Option<Undeliverable> {
 }
 
 /// Returns the index of the operation whose result `event` is, if its caller waits and has no result yet.
-fn answered(context: &BatchContext, answers: &[Bytes], event: &Bytes) -> Option<usize> {
+fn operation_of(context: &BatchContext, responses: &[Bytes], event: &Bytes) -> Option<usize> {
     let (Stored::OperationCompleted(request) | Stored::OperationFailed(request)) = read(event)
     else {
         return None;
     };
-    let mut done = context.operations.iter().zip(answers);
-    done.position(|((id, waits), answer)| *waits && answer.is_empty() && *id == request)
+    let mut done = context.operations.iter().zip(responses);
+    done.position(|((id, waits), response)| *waits && response.is_empty() && *id == request)
 }

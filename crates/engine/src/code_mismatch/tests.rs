@@ -35,8 +35,8 @@ fn failing(id: i32, details: Bytes) -> Answer {
 }
 
 fn of_turn(error_type: &str, message: &str) -> Option<MismatchKind> {
-    let answer = failing(1, details(error_type, message, "at main"));
-    CodeMismatch::of_turn("Order", &answer).map(|it| it.kind)
+    let response = failing(1, details(error_type, message, "at main"));
+    CodeMismatch::of_turn("Order", &response).map(|it| it.kind)
 }
 
 /// Returns a history in which activities with these action IDs were scheduled.
@@ -95,9 +95,11 @@ fn similar_errors_of_applications_are_ordinary_failures() {
 #[test]
 fn a_failure_counts_after_a_completion() {
     let failure = details("*errors.errorString", "a previous execution called X", "");
-    let mut answer = failing(1, failure);
-    answer.actions.insert(0, ending(0, Status::Completed, None));
-    let mismatch = CodeMismatch::of_turn("Order", &answer).expect("recognized");
+    let mut response = failing(1, failure);
+    response
+        .actions
+        .insert(0, ending(0, Status::Completed, None));
+    let mismatch = CodeMismatch::of_turn("Order", &response).expect("recognized");
     assert_eq!(mismatch.message, "a previous execution called X");
 }
 
@@ -110,8 +112,8 @@ fn a_null_pointer_without_a_message_counts_only_before_any_user_code() {
         (0, "\tat shop.Order.run(Order.java:12)\n", false),
         (1, "", false),
     ] {
-        let answer = failing(id, details(JAVA_NULL_POINTER, "", stack));
-        let mismatch = CodeMismatch::of_turn("Order", &answer);
+        let response = failing(id, details(JAVA_NULL_POINTER, "", stack));
+        let mismatch = CodeMismatch::of_turn("Order", &response);
         assert_eq!(mismatch.is_some(), is_mismatch, "{id} {stack}");
     }
 }
@@ -124,10 +126,10 @@ fn an_exception_is_a_mismatch_only_at_a_recorded_step() {
         (2, "KeyError", "", None),
         (2, VERSION_MISMATCH, "at worker", None),
     ] {
-        let answer = failing(id, details(error_type, "warehouse", stack));
-        let mismatch = CodeMismatch::of_replay(&answer, &history(&[1, 2, 4]));
+        let response = failing(id, details(error_type, "warehouse", stack));
+        let mismatch = CodeMismatch::of_replay(&response, &history(&[1, 2, 4]));
         assert_eq!(mismatch.map(|it| it.kind), kind, "{id} {error_type}");
-        assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&answer));
+        assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&response));
     }
 }
 
@@ -148,13 +150,13 @@ fn a_return_is_a_mismatch_only_at_a_recorded_step() {
         (ending(0, Status::Completed, None), None),
         (ending(2, Status::Terminated, None), None),
     ] {
-        let answer = Answer {
+        let response = Answer {
             actions: vec![action],
             ..Answer::default()
         };
-        let mismatch = CodeMismatch::of_replay(&answer, &history(&[0, 1, 2]));
-        assert_eq!(mismatch.map(|it| it.kind), kind, "{answer:?}");
-        assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&answer));
+        let mismatch = CodeMismatch::of_replay(&response, &history(&[0, 1, 2]));
+        assert_eq!(mismatch.map(|it| it.kind), kind, "{response:?}");
+        assert!(kind.is_none() || CodeMismatch::may_be_in_replay(&response));
     }
 }
 
@@ -191,11 +193,11 @@ fn a_batch_is_a_mismatch_only_if_all_its_operations_report_the_unknown_entity() 
         (vec![unknown(), failed("No operation named 'x'")], false),
         (vec![], false),
     ] {
-        let answer = BatchAnswer {
+        let response = BatchAnswer {
             results,
             ..BatchAnswer::default()
         };
-        let mismatch = CodeMismatch::of_batch(&context, &answer);
-        assert_eq!(mismatch.is_some(), is_mismatch, "{answer:?}");
+        let mismatch = CodeMismatch::of_batch(&context, &response);
+        assert_eq!(mismatch.is_some(), is_mismatch, "{response:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! Applies the result of an activity.
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Feature};
+use longhaul_types::ExecutionId;
 
 use super::context::Context;
 use super::descendants;
@@ -25,8 +25,8 @@ pub(crate) fn complete(
     let Some(activity) = map::remove_if(context.tables, key, seq, is_meant)? else {
         return Ok(Reply::Stale);
     };
-    let may_be_renumbered =
-        activity.awaited_by != activity.execution && context.has(Feature::RewindRepeatsNothing);
+    let may_be_renumbered = activity.awaited_by != activity.execution
+        && !context.legacy().repeats_renumbered_activities();
     let event = match may_be_renumbered {
         true => renumber::with_id(&event, activity.task_id),
         false => event,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, HubId, InstanceId};
+use longhaul_types::{HubId, InstanceId};
 
 use super::context::Context;
 use crate::blobs::{self, BlobChange, Disposition, References, Sharer, Tombstone};
@@ -20,13 +20,13 @@ use crate::tables::TableFault;
 /// How long the blob of a payload stays that was replaced and not purged. A client may have read the reference just before.
 const REPLACED_DELAY: Duration = Duration::from_secs(600);
 
-/// Applies a change of a task hub's tombstones. Refuses it while the partition has none.
+/// Applies a change of a task hub's tombstones.
 pub(crate) fn change(
     context: &mut Context<'_>,
     hub: HubId,
     change: BlobChange,
 ) -> Result<Reply, TableFault> {
-    if !context.has(Feature::BlobPurge) {
+    if context.legacy().ignores_blobs() {
         return Ok(Reply::Refused);
     }
     let ledger = blobs::ledger(hub);
@@ -86,10 +86,11 @@ pub(crate) fn keep_sent(
     hub: HubId,
     event: &Bytes,
 ) -> Result<(), TableFault> {
-    if context.has(Feature::BlobPurge) {
-        for reference in blobs::in_event(event) {
-            keep(context, hub, reference.into())?;
-        }
+    if context.legacy().ignores_blobs() {
+        return Ok(());
+    }
+    for reference in blobs::in_event(event) {
+        keep(context, hub, reference.into())?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use crate::history::event;
 use crate::instance::{InboxKind, InboxMessage};
 use crate::invariants;
 use crate::key::InstanceKey;
+use crate::legacy::Legacy;
 use crate::lists::queue;
 use crate::message::{Message, MessageBody};
 use crate::now::Now;
@@ -73,6 +74,11 @@ impl<'a> Context<'a> {
     /// Returns whether the partition follows the rules of a feature.
     pub(crate) fn has(&self, feature: Feature) -> bool {
         self.tables.partition().level.has(feature)
+    }
+
+    /// Returns the old rules that the partition follows while it replays an old log.
+    pub(crate) fn legacy(&self) -> Legacy {
+        Legacy::of(self.tables)
     }
 
     /// Adds the caller to the first event of a command. The events of children get none, because those in other partitions could not.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Feature, Timestamp};
+use longhaul_types::{ExecutionId, Timestamp};
 
 use super::context::Context;
 use super::{descendants, purge};
@@ -33,9 +33,9 @@ pub(crate) fn from_client(
         if is_retry(existing, &creation, at, retry_window) {
             return Ok(Reply::Done);
         }
-        return match verdict(existing.status, existing.effective_status(), &reuse) {
-            Verdict::Replace => replace(context, key, creation).map(|()| Reply::Replaced),
-            Verdict::Refuse(reply) => Ok(reply),
+        return match reuse_of(existing.status, existing.effective_status(), &reuse) {
+            Reuse::Replace => replace(context, key, creation).map(|()| Reply::Replaced),
+            Reuse::Reject(reply) => Ok(reply),
         };
     }
     insert(context, key, creation)?;
@@ -61,24 +61,24 @@ fn is_retry(
         && existing.created_at.since(at) <= retry_window
 }
 
-enum Verdict {
+enum Reuse {
     Replace,
-    Refuse(Reply),
+    Reject(Reply),
 }
 
-fn verdict(status: Status, effective: Status, reuse: &ReusePolicy) -> Verdict {
+fn reuse_of(status: Status, effective: Status, reuse: &ReusePolicy) -> Reuse {
     let live = !status.is_terminal();
     match reuse {
-        ReusePolicy::Default if live => Verdict::Refuse(Reply::AlreadyExists(effective)),
-        ReusePolicy::Default => Verdict::Replace,
+        ReusePolicy::Default if live => Reuse::Reject(Reply::AlreadyExists(effective)),
+        ReusePolicy::Default => Reuse::Replace,
         ReusePolicy::Replace(replaceable) if !replaceable.contains(&effective) => {
-            Verdict::Refuse(Reply::AlreadyExists(effective))
+            Reuse::Reject(Reply::AlreadyExists(effective))
         }
         // Replacing a live instance terminates it first, and the policy does not allow replacing a terminated one.
         ReusePolicy::Replace(replaceable) if live && !replaceable.contains(&Status::Terminated) => {
-            Verdict::Refuse(Reply::ContradictoryReuse)
+            Reuse::Reject(Reply::ContradictoryReuse)
         }
-        ReusePolicy::Replace(_) => Verdict::Replace,
+        ReusePolicy::Replace(_) => Reuse::Replace,
     }
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn restart(
     execution: ExecutionId,
     parent_trace: Option<Bytes>,
 ) -> Result<Reply, TableFault> {
-    let parent_trace = parent_trace.filter(|_| context.has(Feature::TracePerExecution));
+    let parent_trace = parent_trace.filter(|_| !context.legacy().starts_no_new_traces());
     let Some(existing) = context.tables.instance(&key)? else {
         return Ok(Reply::NotFound);
     };

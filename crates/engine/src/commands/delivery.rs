@@ -1,6 +1,6 @@
 //! Receives messages from other partitions, and delivers messages to their targets.
 
-use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
+use longhaul_types::{ExecutionId, InstanceId, PartitionId};
 
 use super::context::Context;
 use super::{create, descendants, entity, locks, rewind, terminate};
@@ -16,7 +16,7 @@ use crate::split;
 use crate::tables::TableFault;
 
 /// Receives messages from another partition. Each number is delivered once and in order, so messages after a gap are
-/// refused.
+/// rejected.
 pub(crate) fn receive(
     context: &mut Context<'_>,
     source: PartitionId,
@@ -121,10 +121,10 @@ pub(crate) fn start_child(
         }) {
             // The parent has started this child before, with the same action id. Its worker has one task of that id and
             // needs one result. If this is a retry of a child that was rewound by itself, only the new number still counts.
-            if context.has(Feature::RewindKeepsCompletedChildren) {
-                descendants::relink(context, &key, creation.parent)?;
+            if context.legacy().keeps_links_of_retried_children() {
+                return Ok(());
             }
-            return Ok(());
+            return descendants::relink(context, &key, creation.parent);
         } else {
             let failure = event::failure_details(failure::ID_TAKEN, &id_is_taken(&key.id));
             let end = ChildEnd::Failed(failure);
@@ -140,13 +140,13 @@ pub(crate) fn start_child(
     create::insert(context, key, creation)
 }
 
-/// Returns whether a failure is the refusal to start the child with this id. The type alone does not tell, because a child may fail
-/// with the refusal of a child of its own.
-pub(crate) fn is_refusal_of(id: &InstanceId, details: &[u8]) -> bool {
+/// Returns whether a failure says that the start of the child with this id was rejected. The type alone does not tell, because a
+/// child may fail with the rejection of a child of its own.
+pub(crate) fn is_rejection_of(id: &InstanceId, details: &[u8]) -> bool {
     failure::is(details, failure::ID_TAKEN, &id_is_taken(id))
 }
 
-/// Returns the message with which the start of a child is refused. Stored histories have it, so it must not change.
+/// Returns the message with which the start of a child is rejected. Stored histories have it, so it must not change.
 fn id_is_taken(id: &InstanceId) -> String {
     format!("an orchestration with the instance id '{id}' already exists and has not ended")
 }

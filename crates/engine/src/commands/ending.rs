@@ -5,12 +5,12 @@ use longhaul_types::{ExecutionId, InstanceId};
 
 use super::context::Context;
 use super::rewind::late;
-use super::{blobs, descendants, locks};
+use super::{descendants, locks};
 use crate::effects::Effect;
 use crate::history::event;
-use crate::instance::{Activity, Child, InboxMessage, Status, Timer};
+use crate::instance::{Activity, Child, Status, Timer};
 use crate::key::InstanceKey;
-use crate::lists::{map, queue};
+use crate::lists::map;
 use crate::message::{ChildEnd, MessageBody};
 use crate::tables::TableFault;
 
@@ -75,12 +75,7 @@ pub(crate) fn end(
     instance.touch(at);
     instance.replay_pending = false;
     let execution = instance.execution.clone();
-    if late::are_kept(context, end.status) {
-        late::sift(context, key)?;
-    } else {
-        blobs::bury_inbox(context, key, &[])?;
-        queue::clear::<InboxMessage>(context.tables, key)?;
-    }
+    late::sift(context, key)?;
     map::clear::<Timer>(context.tables, key)?;
     if end.is_termination {
         drop_activities(context, key)?;

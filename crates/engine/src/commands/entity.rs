@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, Timestamp};
+use longhaul_types::Timestamp;
 
 use super::context::Context;
 use super::{blobs, locks};
@@ -189,14 +189,14 @@ pub(crate) fn complete(
     {
         return Ok(Reply::Stale);
     }
-    let keeps_failures = context.has(Feature::EntityFailures);
+    let legacy = context.legacy();
     let entity = context.tables.entity_mut(&key)?.expect("just seen");
     let expiry = entity.expires_at();
     // An entity that deletes itself begins anew.
     if entity.state.is_some() && batch.state == StateChange::Set(None) {
         entity.failures = Failures::default();
     }
-    if keeps_failures {
+    if !legacy.forgets_entity_failures() {
         entity.failures.add(&batch.failures);
     }
     entity.batches += 1;
@@ -218,7 +218,7 @@ pub(crate) fn complete(
     };
     for (operation, event) in done.into_iter().zip(batch.answers) {
         if let Some(caller) = operation.caller.filter(|_| !event.is_empty()) {
-            answer(context, &key, caller, event);
+            respond(context, &key, caller, event);
         }
     }
     for message in batch.messages {
@@ -259,7 +259,7 @@ fn has_ready(
     Ok(ready >= count)
 }
 
-fn answer(context: &mut Context<'_>, key: &InstanceKey, caller: Caller, event: Bytes) {
+fn respond(context: &mut Context<'_>, key: &InstanceKey, caller: Caller, event: Bytes) {
     let body = MessageBody::Answer {
         execution: caller.execution,
         event,
@@ -318,7 +318,7 @@ pub(crate) fn expire(
 /// Deletes an entity's state, operations and failures. Callers of these operations get a failure. Lock requests stay in the queue
 /// and are granted in order. Returns whether there was anything to delete.
 ///
-/// The record stays until it expires, because of its count of batches: the answer to a batch that was leased before the
+/// The record stays until it expires, because of its count of batches: the response to a batch that was leased before the
 /// purge must not be accepted for a later one.
 pub(crate) fn purge(context: &mut Context<'_>, key: &InstanceKey) -> Result<bool, TableFault> {
     let at = context.real;
@@ -346,7 +346,7 @@ pub(crate) fn purge(context: &mut Context<'_>, key: &InstanceKey) -> Result<bool
     let failure = event::failure_details("EntityPurged", &message);
     for (caller, request_id) in calls {
         let failed = entity_event::operation_failed(at, &request_id, &failure);
-        answer(context, key, caller, failed);
+        respond(context, key, caller, failed);
     }
     arm_expiry(context, key, expiry)?;
     offer(context, key)?;

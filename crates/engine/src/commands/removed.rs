@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use longhaul_types::{ExecutionId, Feature, limits};
+use longhaul_types::{ExecutionId, limits};
 
 use super::blobs;
 use super::context::Context;
@@ -25,7 +25,7 @@ pub(crate) fn record(
     (execution, status): (&ExecutionId, Status),
     old_events: &[Bytes],
 ) -> Result<(), TableFault> {
-    if !context.has(Feature::RewindRecords) {
+    if context.legacy().forgets_removed_events() {
         return Ok(());
     }
     let history = committed_history(context.tables, key)?.expect("being rewound");

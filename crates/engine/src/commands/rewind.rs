@@ -26,15 +26,15 @@
 
 pub(crate) mod actions;
 pub(crate) mod advice;
-mod blame;
+pub(crate) mod blame;
 pub(crate) mod calls;
 pub(crate) mod children;
-mod cut;
-mod failures;
-pub(crate) mod fate;
+pub(crate) mod cut;
+pub(crate) mod failures;
 pub(crate) mod late;
 mod past;
 pub(crate) mod plan;
+pub(crate) mod planned_child;
 pub(crate) mod renumber;
 pub(crate) mod steps;
 pub(crate) mod undoable;
@@ -45,7 +45,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cut::Cut;
-use longhaul_types::{ExecutionId, Feature, limits};
+use longhaul_types::{ExecutionId, limits};
 use past::Past;
 
 use super::context::Context;
@@ -76,24 +76,24 @@ pub(crate) fn from_client(
         return Ok(Reply::Done);
     }
     if let Err(obstacle) = cut::check(instance.effective_status(), instance.never_ran(), options) {
-        return Ok(refusal(obstacle, options));
+        return Ok(rejection(obstacle, options));
     }
     if options
         .if_execution
         .as_ref()
         .is_some_and(|it| *it != instance.execution)
     {
-        return Ok(refusal(Obstacle::ExecutionChanged, options));
+        return Ok(rejection(Obstacle::ExecutionChanged, options));
     }
     let parent = instance.parent.clone();
     rewind(context, key, execution, parent, reason, (options, undo))
 }
 
-/// Returns the reply for an obstacle. Rewinds that earlier releases know keep their replies.
-fn refusal(obstacle: Obstacle, options: &RewindOptions) -> Reply {
+/// Returns the reply for an obstacle.
+fn rejection(obstacle: Obstacle, options: &RewindOptions) -> Reply {
     match obstacle {
         Obstacle::NotFailed(status) => Reply::NotFailed(status),
-        _ if matches!(options.feature(), None | Some(Feature::RewindFromStep)) => Reply::Refused,
+        _ if options.is_basic() => Reply::Refused,
         _ => Reply::NotRewound(obstacle),
     }
 }
@@ -110,14 +110,16 @@ fn rewind(
     let history = committed_history(context.tables, key)?.expect("the instance exists");
     let events = unframed(key, history)?;
     let status = context.tables.instance(key)?.expect("just read").status;
-    let cut = match Cut::of(&events, status, (options, undo), level) {
+    let legacy = context.legacy();
+    let old_cut = legacy.cut(&events, status, (options, undo));
+    let cut = match old_cut.unwrap_or_else(|| Cut::of(&events, status, options, level)) {
         Ok(cut) => cut,
-        Err(obstacle) => return Ok(refusal(obstacle, options)),
+        Err(obstacle) => return Ok(rejection(obstacle, options)),
     };
     super::descendants::before_rewind(context, key, parent)?;
     let late = take_leftovers(context, key, &events, &cut, options)?;
     let events = cut.failures.renumbering.apply(events);
-    let mut past = Past::of(&events, cut.places);
+    let mut past = Past::of(&events, cut.indexes);
     past.renumbering = cut.failures.renumbering;
     let late = late::release(late, &mut past, &execution);
     // Now the inbox's head is empty, as are the timers and children. The lists are filled in the record, and spill at the end.
@@ -150,7 +152,7 @@ fn rewind(
 
     let may_lack_inputs = instance.dialect.is_written_by_clients();
     waiting::for_running_activities(context, key, &old_execution, &events, &mut past)?;
-    if may_lack_inputs && (options.reopen || context.has(Feature::RewindRepeatsNothing)) {
+    if may_lack_inputs && !legacy.schedules_activities_without_input(options) {
         past.remove_activities_without_input(&events);
     }
 
@@ -182,7 +184,7 @@ fn rewind(
     )?;
     let sections = std::mem::take(&mut past.sections);
     let is_inside = !sections.is_empty();
-    waiting::for_answers(context, key, past, is_inside)?;
+    waiting::for_requests(context, key, past, is_inside)?;
     waiting::for_locks(context, key, sections)?;
     queue::rebalance::<InboxMessage>(context.tables, key)?;
     lists::spill_awaited(context.tables, key)?;

@@ -64,8 +64,10 @@ pub(crate) fn request(
     mut request: Request,
 ) -> Result<Reply, TableFault> {
     let at = context.real;
-    let needs_no_worker = context.has(Feature::TerminationWithoutWorker);
-    request.at_once &= needs_no_worker;
+    let legacy = context.legacy();
+    if legacy.needs_worker_to_terminate() {
+        request.at_once = false;
+    }
     let terminated = event::execution_terminated(at, request.output.as_deref(), request.recurse);
     let terminated = context.name_caller(terminated);
     let tracks_descendants = context.has(Feature::Descendants);
@@ -86,7 +88,7 @@ pub(crate) fn request(
         end_now(context, key, Some(terminated), &request)?;
         return Ok(Reply::Done);
     }
-    if needs_no_worker && instance.is_terminating() {
+    if instance.is_terminating() && !legacy.needs_worker_to_terminate() {
         // The first termination counts, but it must not spare the children from a recursive one.
         if tracks_descendants
             && request.recurse
@@ -120,7 +122,7 @@ pub(crate) fn pass_to_children(
     context: &mut Context<'_>,
     key: &InstanceKey,
 ) -> Result<(), TableFault> {
-    if !context.has(Feature::TerminationWithoutWorker)
+    if context.legacy().needs_worker_to_terminate()
         || context
             .tables
             .instance(key)?

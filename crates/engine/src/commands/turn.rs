@@ -23,7 +23,7 @@ use crate::trace;
 
 /// Makes a turn of a running instance due, so that a worker replays its history and sends any actions that are missing from it.
 ///
-/// Refuses an instance whose history is written by clients, because these only run a turn that has a new event.
+/// Rejects an instance whose history is written by clients, because these only run a turn that has a new event.
 pub(crate) fn force(context: &mut Context<'_>, key: &InstanceKey) -> Result<Reply, TableFault> {
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
@@ -42,7 +42,7 @@ pub(crate) fn complete(
     context: &mut Context<'_>,
     mut turn: CompleteTurn,
 ) -> Result<Reply, TableFault> {
-    let real = context.real;
+    let (real, legacy) = (context.real, context.legacy());
     let key = turn.key.clone();
     let Some(instance) = context.tables.instance_mut(&key)? else {
         return Ok(Reply::Stale);
@@ -67,7 +67,7 @@ pub(crate) fn complete(
         .computed
         .as_ref()
         .is_some_and(|it| it.succession.is_some());
-    let carried = match has_continued && context.has(Feature::OrderedPreservedEvents) {
+    let carried = match has_continued && !legacy.reorders_preserved_events() {
         true => take_own_events(&key, &mut turn.messages),
         false => Vec::new(),
     };
@@ -102,9 +102,8 @@ pub(crate) fn complete(
             (episode, u64::from(turn.fact_count), execution)
         }
     };
-    let marks_events = context.has(Feature::HandledEvents);
     let instance = context.tables.instance_mut(&key)?.expect("just changed");
-    let episode = match marks_events && instance.custom_status != custom_status {
+    let episode = match instance.custom_status != custom_status && !legacy.omits_status_marks() {
         true => event::mark_status_change(&episode).unwrap_or(episode),
         false => episode,
     };
@@ -219,6 +218,9 @@ fn end_if_terminated(
     key: &InstanceKey,
     consumed: &[InboxMessage],
 ) -> Result<(), TableFault> {
+    if context.legacy().needs_worker_to_terminate() {
+        return Ok(());
+    }
     let Some(request) = consumed.iter().find_map(terminate::Request::of) else {
         return Ok(());
     };
@@ -226,7 +228,7 @@ fn end_if_terminated(
         .tables
         .instance(key)?
         .is_some_and(|it| !it.status.is_terminal());
-    match is_live && context.has(Feature::TerminationWithoutWorker) {
+    match is_live {
         true => terminate::end_now(context, key, None, &request),
         false => Ok(()),
     }
@@ -457,10 +459,11 @@ fn continue_as_new(
 ) -> Result<(), TableFault> {
     let real = context.real;
     renew(context, key, execution.clone(), input.clone())?;
-    let starts_trace = context.has(Feature::TracePerExecution);
+    let legacy = context.legacy();
     let instance = context.tables.instance_mut(key)?.expect("just changed");
     // In one trace, the generations of an eternal orchestration would add spans without end.
-    if let Some(previous) = instance.parent_trace.as_deref().filter(|_| starts_trace)
+    if let Some(previous) = instance.parent_trace.as_deref()
+        && !legacy.starts_no_new_traces()
         && let Some(next) = trace::successor(previous, execution.as_str())
     {
         instance.parent_trace = Some(next);

@@ -14,7 +14,7 @@ pub const SHORTENED_BYTES_MAX: usize = 4 << 10;
 /// The type of the failure of a child that was not started, because a live instance has its id.
 pub const ID_TAKEN: &str = "OrchestrationAlreadyExists";
 
-/// The type of the cause of a failure for which the server has refused a payload as too large.
+/// The type of the cause of a failure for which the server has rejected a payload as too large.
 pub const PAYLOAD_TOO_LARGE: &str = "Longhaul.PayloadTooLarge";
 
 /// Returns whether a failure itself, and not one of its causes, has this type and this message.

@@ -30,10 +30,10 @@ const FAILURES: [u32; 2] = [8, 11];
 const RAISED: u32 = 17;
 /// The field numbers of the events that an orchestrator decides: its end, activities, children, timers, messages and locks.
 const DECISIONS: [u32; 9] = [4, 6, 9, 12, 16, 23, 24, 27, 29];
-/// The field numbers of EventSent, EntityOperationCalled and EntityLockRequested, which may ask an entity for an answer.
+/// The field numbers of EventSent, EntityOperationCalled and EntityLockRequested, which may ask an entity for a response.
 const REQUESTS: [u32; 3] = [16, 24, 27];
 /// The field numbers of EntityOperationCompleted, EntityOperationFailed and EntityLockGranted.
-const ANSWERS: [u32; 3] = [25, 26, 28];
+const RESPONSES: [u32; 3] = [25, 26, 28];
 
 /// A pause before a retry is at most this multiple of the one before it, plus this time. After a longer one, the orchestrator
 /// has given up, and waits for something else.
@@ -48,9 +48,9 @@ pub struct Progress {
     /// The last step that has failed and was not tried again.
     pub given_up: Option<Step>,
     /// The name and time of the last external event, if no decision or new custom status followed it or any other event of
-    /// that name, and no answer is outstanding.
+    /// that name, and no response is outstanding.
     pub ignored_event: Option<(Arc<str>, Timestamp)>,
-    /// The names of the entities with a call or a lock request that has no answer, each with the time of the first one.
+    /// The names of the entities with a call or a lock request that has no response, each with the time of the first one.
     pub awaited_entities: BTreeMap<Arc<str>, Timestamp>,
 }
 
@@ -89,14 +89,14 @@ pub enum NextAttempt {
 }
 
 /// Returns whether these runs of framed events have a failed step, an external event without a later decision, or a request to
-/// an entity that may have no answer. It costs much less than [`Progress::of`].
+/// an entity that may have no response. It costs much less than [`Progress::of`].
 pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
     let (mut is_unanswered, mut requests) = (false, 0_usize);
     // A frame is a protobuf field. `Frames` would count a reference for each event.
     for frame in runs.into_iter().flat_map(|run| Fields::of(run)).flatten() {
         match kind_of(frame.content()) {
             kind if FAILURES.contains(&kind) => return true,
-            kind if ANSWERS.contains(&kind) => requests = requests.saturating_sub(1),
+            kind if RESPONSES.contains(&kind) => requests = requests.saturating_sub(1),
             RAISED => is_unanswered = true,
             kind => {
                 is_unanswered &= !DECISIONS.contains(&kind);
@@ -157,7 +157,7 @@ struct Reader {
     /// Steps that have failed, and that the orchestrator may schedule again.
     idle: BTreeMap<Call, Vec<Step>>,
     streaks: Streaks,
-    /// Calls of entities and requests for locks without an answer, by their ids: the entities, and when they were due.
+    /// Calls of entities and requests for locks without a response, by their ids: the entities, and when they were due.
     unanswered: BTreeMap<Arc<str>, (Vec<String>, Timestamp)>,
     /// The last external event, until a decision follows.
     raised: Option<(Arc<str>, Timestamp)>,
@@ -276,8 +276,8 @@ impl Reader {
         // Python's SDK sends no input with the first attempt, and an empty one with the others.
         call.input.take_if(|it| it.is_empty());
         let earlier = self.idle.get_mut(&call).and_then(Vec::pop).or_else(|| {
-            let place = self.failed.iter().position(|step| step.call == call)?;
-            self.failed.remove(place)
+            let index = self.failed.iter().position(|step| step.call == call)?;
+            self.failed.remove(index)
         });
         let mut step = earlier.unwrap_or_else(|| Step::new(call));
         step.streak = self.streaks.scheduled(id, &step.call);

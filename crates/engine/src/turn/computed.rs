@@ -59,7 +59,7 @@ pub struct ComputedTurn {
     pub messages: Vec<ClientMessage>,
     /// Dialect of the history that the client writes.
     pub dialect: Dialect,
-    /// Identifies the answer: see [`crate::Instance::answered`].
+    /// Identifies the response: see [`crate::Instance::answered`].
     pub answer: u64,
 }
 
@@ -133,7 +133,7 @@ pub fn from_computed(
     let client = turn.started_at.unwrap_or(context.started_at);
     let behind = context.started_at.since(client);
     let mut decision = Decision::new(&own, now.into());
-    let places = decision.record(&turn.history);
+    let indexes = decision.record(&turn.history);
     let history_bytes = decision.facts.len();
     let (activities, timers, leftovers) = match succession {
         None => (turn.activities, turn.timers, Vec::new()),
@@ -145,7 +145,7 @@ pub fn from_computed(
             timer.fire_at = timer.fire_at + behind;
         }
     }
-    decision.run(activities, &turn.history, &places);
+    decision.run(activities, &turn.history, &indexes);
     let succession = succession.map(|next| Succession {
         leftovers: leftovers
             .into_iter()
@@ -274,7 +274,7 @@ impl Decision<'_> {
 
     /// Schedules activities. Most of their events are in the history, in the same order. A client that leaves inputs
     /// out of the history does so for all activities.
-    fn run(&mut self, activities: Vec<ComputedActivity>, history: &[Bytes], places: &[usize]) {
+    fn run(&mut self, activities: Vec<ComputedActivity>, history: &[Bytes], indexes: &[usize]) {
         let mut next = 0;
         for activity in activities {
             if activity.name.is_empty() {
@@ -286,7 +286,7 @@ impl Decision<'_> {
             let draft = match found {
                 Some(found) => {
                     next += found + 1;
-                    self.draft(activity, places[next - 1])
+                    self.draft(activity, indexes[next - 1])
                 }
                 None => {
                     next = history.len();
@@ -299,12 +299,12 @@ impl Decision<'_> {
 
     /// Creates the draft of an activity whose exact event is not in the history.
     fn unrecorded(&mut self, activity: ComputedActivity) -> ActivityDraft {
-        let place = self.facts.len();
+        let index = self.facts.len();
         self.facts.extend_from_slice(&activity.event);
-        self.draft(activity, place)
+        self.draft(activity, index)
     }
 
-    fn draft(&self, activity: ComputedActivity, place: usize) -> ActivityDraft {
+    fn draft(&self, activity: ComputedActivity, index: usize) -> ActivityDraft {
         let version = activity.version.filter(|it| !it.is_empty());
         ActivityDraft {
             task_id: activity.id,
@@ -312,7 +312,7 @@ impl Decision<'_> {
             version: version
                 .map(Into::into)
                 .or_else(|| self.context.version.clone()),
-            event_offset: u32::try_from(place).expect("a message is below 4 GiB"),
+            event_offset: u32::try_from(index).expect("a message is below 4 GiB"),
             event_len: u32::try_from(activity.event.len()).expect("a message is below 4 GiB"),
         }
     }

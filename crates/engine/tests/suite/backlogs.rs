@@ -42,7 +42,7 @@ fn signal_all(cluster: &mut Cluster) -> Vec<Bytes> {
 
 #[test]
 fn signals_wait_in_rows_and_run_in_order() {
-    let mut cluster = cluster(FeatureLevel::V0_3);
+    let mut cluster = cluster(FeatureLevel::CURRENT);
     let sent = signal_all(&mut cluster);
     let queue = &cluster.entity(ENTITY).expect("created").queue;
     assert_eq!(queue.len(), MESSAGES);
@@ -73,7 +73,7 @@ fn signals_wait_in_rows_and_run_in_order() {
 
 #[test]
 fn events_wait_in_rows_and_arrive_in_order() {
-    let mut cluster = cluster(FeatureLevel::V0_3);
+    let mut cluster = cluster(FeatureLevel::CURRENT);
     cluster.create("a", "Inbox");
     for number in 0..MESSAGES {
         let event = numbered(&cluster, number);
@@ -102,7 +102,7 @@ fn events_wait_in_rows_and_arrive_in_order() {
 
 #[test]
 fn a_purge_removes_the_rows() {
-    let mut cluster = cluster(FeatureLevel::V0_3);
+    let mut cluster = cluster(FeatureLevel::CURRENT);
     signal_all(&mut cluster);
     assert!(!cluster.partitions[0].lists.is_empty());
     let targets = vec![PurgeTarget {
@@ -114,7 +114,7 @@ fn a_purge_removes_the_rows() {
 }
 
 #[test]
-fn nothing_spills_while_the_earlier_release_may_read_the_records() {
+fn nothing_spills_by_the_rules_of_release_0_2() {
     let mut cluster = cluster(FeatureLevel::V0_2);
     signal_all(&mut cluster);
     assert!(cluster.partitions[0].lists.is_empty());

@@ -63,7 +63,6 @@ fn due(cluster: &mut Cluster) -> Vec<(u64, String)> {
 
 fn enabled() -> Cluster {
     let mut cluster = Cluster::new(1);
-    cluster.set_level(FeatureLevel::V0_3);
     assert_eq!(change(&mut cluster, BlobChange::Enable(true)), Reply::Done);
     cluster
 }
@@ -142,9 +141,11 @@ fn only_references_in_task_hubs_that_ask_get_tombstones() {
 }
 
 #[test]
-fn a_partition_that_the_earlier_release_may_read_refuses_tombstones() {
+fn the_rules_of_release_0_2_reject_tombstones() {
+    let mut cluster = Cluster::new(1);
+    cluster.set_level(FeatureLevel::V0_2);
     assert_eq!(
-        change(&mut Cluster::new(1), BlobChange::Enable(true)),
+        change(&mut cluster, BlobChange::Enable(true)),
         Reply::Refused
     );
 }

@@ -56,7 +56,7 @@ fn start_again(status: Status, reuse: ReusePolicy) -> Reply {
         assert_eq!((&*instance.name, instance.status), ("New", Status::Pending));
         assert_eq!(instance.inbox.len(), 1, "only ExecutionStarted");
     } else {
-        assert_eq!(cluster.partitions[0], before, "a refusal changes nothing");
+        assert_eq!(cluster.partitions[0], before, "a rejection changes nothing");
     }
     reply
 }

@@ -231,7 +231,7 @@ fn trap_41_ids_of_nested_children_stay_short() {
 }
 
 #[test]
-fn a_refused_action_fails_the_orchestration_and_nothing_else_happens() {
+fn a_rejected_action_fails_the_orchestration_and_nothing_else_happens() {
     let turn = decided(vec![
         (1, schedule("A")),
         (2, child("kid", "Child")),

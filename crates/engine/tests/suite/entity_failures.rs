@@ -21,12 +21,6 @@ use crate::support::{Cluster, START};
 
 const ENTITY: &str = "@chat@ann";
 
-fn cluster() -> Cluster {
-    let mut cluster = Cluster::new(1);
-    cluster.set_level(FeatureLevel::CURRENT);
-    cluster
-}
-
 /// Sends operations of these names, and takes their batch. A name that ends with `?` is a call. It is also the request's id.
 fn batch(cluster: &mut Cluster, names: &[&str]) -> BatchContext {
     for name in names {
@@ -87,7 +81,7 @@ fn run(cluster: &mut Cluster, names: &[&str], answer: BatchAnswer) -> [String; 2
     }
 }
 
-fn refuse(cluster: &mut Cluster, names: &[&str]) -> [String; 2] {
+fn reject(cluster: &mut Cluster, names: &[&str]) -> [String; 2] {
     let batch = give_up(&batch(cluster, names), &error("too large"), cluster.now);
     commit(cluster, batch)
 }
@@ -122,8 +116,8 @@ fn kept(cluster: &Cluster) -> [String; 2] {
 
 #[test]
 fn failures_add_up_and_neither_a_success_nor_an_error_hides_a_dropped_signal() {
-    let mut cluster = cluster();
-    let told = refuse(&mut cluster, &["one", "ask?", "two"]);
+    let mut cluster = Cluster::new(1);
+    let told = reject(&mut cluster, &["one", "ask?", "two"]);
     assert_eq!(told, ["1 ask?: too large", "2 two: too large"]);
     let results = vec![thrown("first"), thrown("second"), DONE];
     let told = run(
@@ -141,7 +135,7 @@ fn failures_add_up_and_neither_a_success_nor_an_error_hides_a_dropped_signal() {
 
 #[test]
 fn a_stale_completion_counts_no_failure() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new(1);
     let batch = give_up(&batch(&mut cluster, &["say"]), &error("too large"), START);
     commit(&mut cluster, batch.clone());
     assert_eq!(commit(&mut cluster, batch), ["", ""]);
@@ -151,7 +145,11 @@ fn a_stale_completion_counts_no_failure() {
 #[test]
 fn a_result_that_is_too_large_fails_a_call_but_no_signal() {
     let results = vec![OperationResult::TooLarge(error("too large")); 2];
-    let told = run(&mut cluster(), &["get?", "add"], answer(results, Some("1")));
+    let told = run(
+        &mut Cluster::new(1),
+        &["get?", "add"],
+        answer(results, Some("1")),
+    );
     assert_eq!(told, ["1 get?: too large", ""]);
 }
 
@@ -170,7 +168,7 @@ fn a_signal_to_an_invalid_id_counts_as_dropped_by_its_sender() {
         ],
         ..answer(vec![DONE], Some("1"))
     };
-    let [failed, dropped] = run(&mut cluster(), &["say"], answer);
+    let [failed, dropped] = run(&mut Cluster::new(1), &["say"], answer);
     assert_eq!(failed, "");
     assert!(
         dropped.starts_with("1 notify: ") && dropped.ends_with("this one has 106"),
@@ -180,7 +178,7 @@ fn a_signal_to_an_invalid_id_counts_as_dropped_by_its_sender() {
 
 #[test]
 fn the_failed_calls_and_dropped_signals_of_a_client_are_kept_too() {
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new(1);
     let context = batch(&mut cluster, &["good?", "bad?"]);
     let message = |content| ClientMessage {
         target: "caller".into(),
@@ -216,7 +214,7 @@ fn before_the_upgrade_the_leader_is_told_but_the_record_is_that_of_earlier_relea
     let (mut told, mut untold) = (Cluster::new(1), Cluster::new(1));
     told.set_level(FeatureLevel::V0_3);
     untold.set_level(FeatureLevel::V0_3);
-    assert_eq!(refuse(&mut told, &["say"]), ["", "1 say: too large"]);
+    assert_eq!(reject(&mut told, &["say"]), ["", "1 say: too large"]);
     let earlier = CompleteBatch {
         failures: Failures::default(),
         ..give_up(&batch(&mut untold, &["say"]), &error("too large"), START)
@@ -227,9 +225,9 @@ fn before_the_upgrade_the_leader_is_told_but_the_record_is_that_of_earlier_relea
 
 #[test]
 fn failures_keep_the_record_of_an_entity_without_a_state_for_a_while() {
-    let (mut failed, mut dropped) = (cluster(), cluster());
+    let (mut failed, mut dropped) = (Cluster::new(1), Cluster::new(1));
     run(&mut failed, &["say"], answer(vec![thrown("no")], None));
-    refuse(&mut dropped, &["say"]);
+    reject(&mut dropped, &["say"]);
     for (mut cluster, window) in [(failed, FAILED_WINDOW), (dropped, DROPPED_WINDOW)] {
         let mut exists_after = |time| {
             cluster.pass(time);
@@ -250,7 +248,7 @@ fn a_deletion_forgets_the_failures() {
         }],
     };
     for (state, count) in [(Some("1"), 1), (None, 0)] {
-        let mut cluster = cluster();
+        let mut cluster = Cluster::new(1);
         run(&mut cluster, &["say"], answer(vec![thrown("no")], state));
         assert_eq!(
             cluster.apply(0, purge()).reply,
@@ -258,7 +256,7 @@ fn a_deletion_forgets_the_failures() {
         );
         assert_eq!(kept(&cluster), ["", ""]);
     }
-    let mut cluster = cluster();
+    let mut cluster = Cluster::new(1);
     run(
         &mut cluster,
         &["say"],

@@ -37,6 +37,7 @@ mod real_time;
 mod removed_events;
 mod rewinding;
 mod steps;
+mod structure;
 mod support;
 mod termination;
 mod traces;

@@ -63,7 +63,10 @@ fn a_history_of_several_rows_is_written_anew_under_the_new_execution() {
     let instance = cluster.live("long").clone();
     assert!(instance.history.sealed > 1);
     let rows = cluster.partitions[0].history.keys();
-    let executions: Vec<_> = rows.map(|(_, execution, _)| execution.clone()).collect();
+    let mut executions: Vec<_> = rows.map(|(_, execution, _)| execution.clone()).collect();
+    // The events that the rewind has removed have one further row.
+    let removed = instance.rewinds.as_ref().expect("recorded").kept[0].rows();
+    assert_eq!(executions.extract_if(.., |it| *it == removed).count(), 1);
     assert_eq!(executions.len(), instance.history.sealed as usize);
     assert!(
         executions

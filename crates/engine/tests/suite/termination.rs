@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use longhaul_engine::{Command, Effect, FeatureLevel, Status, outstanding};
+use longhaul_engine::{Command, Effect, Status, outstanding};
 
 use crate::support::{Cluster, kind_name};
 
 /// Returns a cluster whose running instance `a` was asked to terminate, and the effects of that request.
 fn terminating() -> (Cluster, Vec<Effect>) {
     let mut cluster = Cluster::new(1);
-    cluster.set_level(FeatureLevel::V0_3);
     cluster.create("a", "Job");
     cluster.turn("a", Vec::new());
     let terminate = Command::Terminate {

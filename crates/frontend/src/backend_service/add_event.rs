@@ -102,7 +102,7 @@ async fn add(
                 execution, reason, ..
             } => {
                 let checked = rewind_instance::check(service, &key, &execution, None).await?;
-                rewind_instance::command(service, &key, execution, reason, checked).await?
+                checked.into_command(key.clone(), execution, reason)
             }
             other => other,
         };

@@ -7,7 +7,7 @@ use longhaul_engine::command::{CreateInstance, ReusePolicy};
 use longhaul_engine::message::Creation;
 use longhaul_engine::{Command, InstanceKey, InstanceView, trace};
 use longhaul_proto::sidecar::{RestartInstanceRequest, RestartInstanceResponse};
-use longhaul_types::{ExecutionId, Feature, InstanceId};
+use longhaul_types::{ExecutionId, InstanceId};
 use tonic::{Request, Status};
 
 use super::TaskHubService;
@@ -62,12 +62,11 @@ async fn again(
     name: CallName,
 ) -> Result<InstanceId, Status> {
     let id = key.id.clone();
-    let router = &service.dependencies.router;
-    let client = router.client(&key);
+    let client = service.dependencies.router.client(&key);
     let restart = Command::Restart {
         key,
         execution: service.fresh_id(),
-        parent_trace: parent_trace.filter(|_| router.has(Feature::TracePerExecution)),
+        parent_trace,
     };
     let reply = client
         .propose(name.of(restart))

@@ -1,13 +1,12 @@
 //! RewindInstance: removes the failures of a failed instance, so that it continues. Only the HTTP API can set further options. It
 //! checks the rewind itself, and passes the result as an extension of the request.
 
-use bytes::Bytes;
 use longhaul_engine::rewind::{FromStep, Obstacle, RewindOptions};
-use longhaul_engine::{Command, InstanceKey, Reply};
+use longhaul_engine::{InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_routing::{CheckedRewind, ReadError, RewindRefusal};
-use longhaul_types::{ExecutionId, Feature, NeedsUpgrade};
+use longhaul_routing::{CheckedRewind, RewindRefusal};
+use longhaul_types::ExecutionId;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -39,7 +38,7 @@ pub(super) async fn call(
         Some(checked) => checked,
         None => check(service, &key, &execution, from.clone()).await?,
     };
-    let rewind = command(service, &key, execution, reason, checked).await?;
+    let rewind = checked.into_command(key.clone(), execution, reason);
     let reply = dependencies
         .router
         .client(&key)
@@ -69,37 +68,11 @@ pub(crate) async fn check(
         .map(RewindOptions::from)
         .unwrap_or_default();
     let router = &service.dependencies.router;
-    accepted(key, router.check_rewind(key, execution, options).await)
-}
-
-/// Returns the command for a rewind, unless the cluster cannot make it yet.
-pub(crate) async fn command(
-    service: &TaskHubService,
-    key: &InstanceKey,
-    execution: ExecutionId,
-    reason: Option<Bytes>,
-    checked: CheckedRewind,
-) -> Result<Command, Status> {
-    let router = &service.dependencies.router;
-    accepted(
-        key,
-        router.rewind_command(key, execution, reason, checked).await,
-    )
-}
-
-fn accepted<T>(
-    key: &InstanceKey,
-    outcome: Result<Result<T, RewindRefusal>, ReadError>,
-) -> Result<T, Status> {
+    let outcome = router.check_rewind(key, execution, options).await;
     let outcome = outcome.map_err(|error| status::of_read_error(&error))?;
     outcome.map_err(|refusal| {
         Status::failed_precondition(match refusal {
             RewindRefusal::NeedsUpgrade(refusal) => refusal.to_string(),
-            RewindRefusal::ChildNeedsUpgrade(child) => format!(
-                "sub-orchestration '{child}' would start again from its beginning, and repeat steps that have succeeded, because \
-                 {}; or purge the sub-orchestration to let it start again",
-                NeedsUpgrade(Feature::RewindKeepsCompletedChildren)
-            ),
             RewindRefusal::Unsafe(hazard) => format!(
                 "cannot rewind instance '{}': {hazard}. Use the dashboard or the CLI, where `longhaul instance why` prints the commands",
                 key.id

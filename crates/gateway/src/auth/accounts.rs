@@ -2,7 +2,6 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -15,15 +14,10 @@ use longhaul_cluster::meta::Meta;
 use longhaul_http_api::{AccountError, Accounts, JobChange, OverTls};
 use longhaul_http_types::{self as api, KeyCreation, KeyList, LockOut, LockOutList, Session, Time};
 use longhaul_partition::Randomness;
-use longhaul_types::{Feature, NeedsUpgrade};
 
 use super::Gate;
 use super::audit::Line;
 use super::presented::{Presented, session_cookie};
-
-/// How long a change waits for the catalog to show a feature. A cluster that has just been formed or upgraded records it
-/// within a second.
-const FEATURE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The longest subject that can be locked out.
 const SUBJECT_BYTES_MAX: usize = 1024;
@@ -54,16 +48,6 @@ impl NodeAccounts {
                 self.gate.refresh();
                 Ok(())
             }
-        }
-    }
-
-    /// Fails unless the catalog shows that all nodes have a feature.
-    async fn require(&self, feature: Feature) -> Result<(), NeedsUpgrade> {
-        let mut catalog = self.meta.catalog();
-        let known = catalog.wait_for(|it| it.as_ref().is_some_and(|it| it.level().has(feature)));
-        match tokio::time::timeout(FEATURE_TIMEOUT, known).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(NeedsUpgrade(feature)),
         }
     }
 
@@ -117,11 +101,6 @@ impl NodeAccounts {
     }
 
     async fn put(&self, new: NewKey, record: KeyRecord) -> Result<api::NewKey, AccountError> {
-        if record.role == Role::Maintainer {
-            // Nodes of release 0.3 would stop at a role that they do not know.
-            let known = self.require(Feature::MaintainerKeys).await;
-            known.map_err(|refusal| AccountError::FailedPrecondition(refusal.to_string()))?;
-        }
         let key = described(&record, false);
         self.change(Command::PutKey(record)).await?;
         Ok(api::NewKey {
@@ -339,16 +318,8 @@ impl Accounts for NodeAccounts {
                 return Ok(());
             };
             match identity.principal() {
-                Some(principal) if self.require(Feature::SignOuts).await.is_ok() => {
-                    self.revoke(principal, RevokeKind::SignOut(*issued)).await
-                }
-                _ => {
-                    tracing::warn!(
-                        "a copy of a signed-out session stays valid, because {}",
-                        NeedsUpgrade(Feature::SignOuts)
-                    );
-                    Ok(())
-                }
+                Some(principal) => self.revoke(principal, RevokeKind::SignOut(*issued)).await,
+                None => Ok(()),
             }
         }
         .boxed()
@@ -390,11 +361,6 @@ impl Accounts for NodeAccounts {
             let endings = [format!(" ({})", principal.issuer), " (certificate)".to_owned()];
             if let Some(subject) = endings.iter().find_map(|ending| principal.subject.strip_suffix(ending)) {
                 return Err(AccountError::Invalid(format!("the issuer is not part of a subject; lock out {subject:?}")));
-            }
-            if let Err(refusal) = self.require(Feature::LockOuts).await {
-                return Err(AccountError::FailedPrecondition(format!(
-                    "{refusal}; until then, remove the grant, or end all sessions with DELETE /api/v1/sessions"
-                )));
             }
             self.revoke(principal, RevokeKind::LockOut).await
         }

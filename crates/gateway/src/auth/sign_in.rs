@@ -230,9 +230,7 @@ impl Signing {
             issued.token.len() <= SESSION_BYTES_MAX,
             "too many grants apply to you for a cookie; an administrator can replace them by a grant for one group or role"
         );
-        // A node of an earlier release may have begun the sign-in without this check.
-        let back = own_page(&progress.back).unwrap_or_else(|| "/".to_owned());
-        Ok((issued.token, issued.seconds, back))
+        Ok((issued.token, issued.seconds, progress.back))
     }
 
     /// Exchanges the code for an ID token, and returns whom it is for.

@@ -30,17 +30,16 @@ pub(crate) enum Operation {
     Terminate,
     /// Replaces an ended instance by a new one with the same id.
     Restart,
-    /// Starts a new instance with the same input. Nodes of earlier releases do not know this operation, and fail the
-    /// job, instead of replacing instances that must stay.
+    /// Starts a new instance with the same input.
     Copy,
     Rewind,
-    /// Rewinds from the step with this name. Nodes of earlier releases fail the job, too.
+    /// Rewinds from the step with this name.
     RewindFrom(String),
     /// Rewinds with any other options.
     RewindWith(Wanted),
     Purge,
     Retry,
-    /// Also fires the timers after a failure that are not known to be a backoff. Nodes of earlier releases fail the job.
+    /// Also fires the timers after a failure that are not known to be a backoff.
     ForcedRetry,
     /// Retries only held work, and applies its next responses.
     GiveUp,
@@ -55,7 +54,7 @@ impl Operation {
             BatchAction::Restart if request.new_instance_ids == Some(false) => Self::Restart,
             BatchAction::Restart => Self::Copy,
             BatchAction::Rewind => match Wanted::from(request) {
-                wanted if wanted.needs_feature() || wanted.only_failed => Self::RewindWith(wanted),
+                wanted if wanted.is_refined() || wanted.only_failed => Self::RewindWith(wanted),
                 wanted => wanted.from.map_or(Self::Rewind, Self::RewindFrom),
             },
             BatchAction::Purge => Self::Purge,
@@ -118,7 +117,7 @@ impl Operation {
 pub(crate) struct Job {
     /// Task hub of the instances.
     pub(crate) hub: String,
-    /// The caller with whose rights it runs; `None` if an earlier release has created it or run a step.
+    /// The caller with whose rights it runs; `None` in stored jobs that predate this field.
     #[serde(default)]
     pub(crate) by: Option<Identity>,
     #[serde(rename = "action")]
@@ -179,8 +178,8 @@ pub(crate) enum Target {
         before: Time,
         /// Position from which the search continues.
         cursor: Option<String>,
-        /// The matches that were counted when the job was created. It takes no others. `None` if they were too many to count, or if
-        /// an earlier release has created the job or run a step.
+        /// The matches that were counted when the job was created. It takes no others. `None` if they were too many to count, and in
+        /// stored jobs that predate this field.
         #[serde(default)]
         counted: Option<Counted>,
     },

@@ -414,7 +414,7 @@ impl Change<'_> {
             Operation::Resume => dashboard.resume(hub, id, reason).await?,
             Operation::Rewind | Operation::RewindFrom(_) | Operation::RewindWith(_) => {
                 let wanted = operation.rewind_options();
-                let execution = wanted.needs_feature().then(|| view.execution.clone());
+                let execution = wanted.is_refined().then(|| view.execution.clone());
                 rewinds::rewind(dashboard, (hub, &view.key), &wanted, execution, reason).await?;
             }
             Operation::Terminate => {

@@ -96,17 +96,6 @@ fn of_queue(name: &str, definition: &Definition) -> Vec<Phrase> {
         }
     }
     notes.extend(without_effect(definition));
-    for (old, tenant) in definition.legacy_tenants(name) {
-        let effect = match tenant {
-            Some(tenant) => Phrase::from("are inherited by tenant ") + Phrase::name(tenant),
-            None => Phrase::from("have no effect"),
-        };
-        notes.push(phrase!(
-            "has settings under the legacy tenant name {old}, which {effect}",
-            old = Phrase::name(old),
-            effect
-        ));
-    }
     notes.extend(definition.max_deliveries.and_then(of_deliveries));
     let with_comma = names.iter().flatten().filter(|it| it.contains(','));
     notes.extend(with_comma.map(Phrase::name).map(|name| {
@@ -231,16 +220,6 @@ mod tests {
         for (name, settings, expected) in [
             ("bank", json!({"activities": ["Pay"], "rate": "6/m"}), None),
             ("default", json!({"instances": 1}), None),
-            (
-                "default",
-                json!({"tenant": "id-prefix::", "tenants": {"@agent@acme": {"concurrency": 1}}}),
-                Some("inherited by tenant acme"),
-            ),
-            (
-                "default",
-                json!({"tenant": "id-prefix:-", "tenants": {"@chat": {"concurrency": 1}}}),
-                Some("have no effect"),
-            ),
             (
                 "bank",
                 json!({"orchestrations": ["Pay"], "instances": 1}),

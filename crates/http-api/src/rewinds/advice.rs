@@ -8,7 +8,7 @@ use longhaul_engine::rewind::{
 use longhaul_engine::{InstanceKey, Status};
 use longhaul_http_types::{Phrase, RewindChoice, phrase};
 use longhaul_routing::{Parent, ReadError, Router};
-use longhaul_types::{Feature, InstanceId};
+use longhaul_types::InstanceId;
 
 use super::words;
 
@@ -32,8 +32,6 @@ pub(crate) struct Situation {
     pub(crate) more: usize,
     /// Whether sub-orchestrations were terminated, which only continue with `--reopen`.
     pub(crate) reopen: bool,
-    /// Whether the cluster cannot rewind from a single call yet.
-    pub(crate) needs_upgrade: bool,
 }
 
 /// An instance whose code went on after a step had failed.
@@ -127,7 +125,6 @@ impl Situation {
             decisions,
             more,
             reopen,
-            needs_upgrade: !router.has(Feature::RewindOptions),
         })
     }
 
@@ -146,10 +143,7 @@ impl Situation {
                 )
             });
         };
-        let upgrade = self
-            .needs_upgrade
-            .then_some("finish the cluster's upgrade and ");
-        let mut text = phrase!("{upgrade}choose where to rewind from", upgrade);
+        let mut text = Phrase::from("choose where to rewind from");
         let whose = |decision: &Decision| {
             (decision.instance != *id)
                 .then(|| phrase!(" of {id}", id = Phrase::name(&decision.instance)))
@@ -208,7 +202,7 @@ impl Situation {
 
     /// Returns the choices that [`Self::advice`] offers, in its order.
     pub(super) fn choices(&self, id: &InstanceId) -> Vec<RewindChoice> {
-        if self.parent.is_some() || self.needs_upgrade {
+        if self.parent.is_some() {
             return Vec::new();
         }
         if self.reopen && self.decisions.is_empty() {

@@ -78,8 +78,8 @@ impl Wanted {
             .filter_map(|(field, is_set)| is_set.then_some(field))
     }
 
-    /// Returns whether it needs [`Feature::RewindOptions`].
-    pub(crate) fn needs_feature(&self) -> bool {
+    /// Returns whether it selects a single call, drops events or reopens the instance.
+    pub(crate) fn is_refined(&self) -> bool {
         self.fields()
             .any(|it| !["from", "onlyFailed"].contains(&it))
     }
@@ -104,9 +104,6 @@ impl Wanted {
     /// Rejects options that contradict each other, or that the cluster does not support yet.
     pub(crate) fn check(&self, dashboard: &Dashboard) -> Result<(), Refusal> {
         self.check_fields()?;
-        if self.needs_feature() {
-            dashboard.router().require(Feature::RewindOptions)?;
-        }
         if self.drop_events && self.from.is_none() {
             dashboard.router().require(Feature::AcknowledgedEvents)?;
         }

@@ -8,7 +8,7 @@ use longhaul_http_types::{
     RewoundOutcome, Time,
 };
 use longhaul_routing::{Descendant, RewindPreview};
-use longhaul_types::{Feature, InstanceId, NeedsUpgrade};
+use longhaul_types::InstanceId;
 
 use super::advice::Situation;
 use super::events::Events;
@@ -97,21 +97,12 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
         failed_ancestor: facts.situation.failed_ancestor.as_ref().map(text),
         late_events: Events::of(facts.preview, facts.options).delivered,
         execution_id: Some(execution.as_str().to_owned()),
-        rejection: rejection(facts.preview),
+        rejection: facts.preview.hazard.as_ref().map(ToString::to_string),
         warnings: warnings::of(facts),
         advice: advice.as_ref().map(Phrase::plain),
         advice_parts: advice.unwrap_or_default(),
         choices: facts.situation.choices(facts.id),
     }
-}
-
-fn rejection(preview: &RewindPreview) -> Option<String> {
-    if let Some(hazard) = &preview.hazard {
-        return Some(hazard.to_string());
-    }
-    let mut fates = preview.descendants.found.iter().map(|it| it.fate);
-    let needs_upgrade = fates.any(|it| it == ChildFate::StartsAgain(Restart::NeedsUpgrade));
-    needs_upgrade.then(|| NeedsUpgrade(Feature::RewindKeepsCompletedChildren).to_string())
 }
 
 fn text(id: &InstanceId) -> String {
@@ -180,9 +171,6 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
         }
         ChildFate::StartsAgain(Restart::CalledAgain) => {
             Some("the rewind goes back to before its call")
-        }
-        ChildFate::StartsAgain(Restart::NeedsUpgrade) => {
-            Some("the upgrade of the cluster is not finished, so this rewind is rejected")
         }
         ChildFate::Blocked => {
             Some("an unfinished instance has its ID, so the call fails unless that one ends first")

@@ -4,7 +4,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
 use longhaul_http_types::{ErrorCode, Phrase, phrase};
 use longhaul_routing::{Compensations, RewindRefusal};
-use longhaul_types::{Feature, InstanceId, NeedsUpgrade, excerpt};
+use longhaul_types::{InstanceId, excerpt};
 
 use super::advice::Situation;
 use super::words;
@@ -107,9 +107,6 @@ pub(super) fn describe(
             return Refusal::not_found(format!("instance {:?} does not exist", id.as_str()));
         }
         RewindRefusal::NeedsUpgrade(refusal) => return refusal.into(),
-        RewindRefusal::ChildNeedsUpgrade(_) => {
-            return NeedsUpgrade(Feature::RewindKeepsCompletedChildren).into();
-        }
         RewindRefusal::Unsafe(hazard) => return refuse(&hazard.to_string()),
         RewindRefusal::ParentHasResult {
             parent,

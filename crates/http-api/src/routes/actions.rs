@@ -115,7 +115,6 @@ async fn check_room_during_upgrade(
     if router.has(Feature::AcknowledgedEvents) {
         return Ok(());
     }
-    router.require(Feature::LateEvents)?;
     let data = input(event.input.clone(), event.input_text.clone())?;
     let data = data.as_deref().map(str::as_bytes);
     let bytes = event_raised(dashboard.timestamp(), &event.name, data).len();

@@ -15,7 +15,7 @@ use longhaul_http_types::{
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, SkipGracefulOrchestrationTerminationsRequest,
 };
-use longhaul_types::{Feature, HubId, InstanceId};
+use longhaul_types::{HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
@@ -57,23 +57,13 @@ pub(super) async fn create(
         BatchAction::Rewind => rewind.check(&dashboard)?,
         _ => rewind.forbid()?,
     }
-    if request.no_hold == Some(true) {
-        if request.action != BatchAction::Retry {
-            return Err(
-                Refusal::invalid("noHold is only valid with the retry action").about("noHold"),
-            );
-        }
-        dashboard.router().require(Feature::CodeMismatchHolds)?;
+    let is_retry = request.action == BatchAction::Retry;
+    if request.no_hold == Some(true) && !is_retry {
+        return Err(Refusal::invalid("noHold is only valid with the retry action").about("noHold"));
     }
-    if request.action == BatchAction::Retry {
-        dashboard.router().require(Feature::RetryNow)?;
-    }
-    if request.force == Some(true) {
-        if request.action != BatchAction::Retry || request.no_hold == Some(true) {
-            let message = "force is only valid with the retry action, and not with noHold";
-            return Err(Refusal::invalid(message).about("force"));
-        }
-        dashboard.router().require(Feature::ForcedBatchRetries)?;
+    if request.force == Some(true) && (!is_retry || request.no_hold == Some(true)) {
+        let message = "force is only valid with the retry action, and not with noHold";
+        return Err(Refusal::invalid(message).about("force"));
     }
     let (mut target, terms) = target(&dashboard, &request)?;
     if rewind.reopen && request.instance_ids.is_none() {
@@ -129,9 +119,7 @@ pub(super) async fn create(
         selection::check_at_most(&plan, shown)?;
     }
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));
-    // Until the upgrade is finished, a node of release 0.3 may repeat a step. It would derive other ids, and start second copies.
-    let keeps_tenants =
-        operation == Operation::Copy && dashboard.router().has(Feature::DataFormat4);
+    let keeps_tenants = operation == Operation::Copy;
     let id_separators = keeps_tenants.then(|| dashboard.queues(hub.id).id_separators());
     let job = Job {
         id_separators: id_separators.unwrap_or_default(),
@@ -202,7 +190,7 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
             };
             let filter = Filter::parse_unambiguous(q.as_deref().unwrap_or_default(), &clock)?;
             let target = Target::Found {
-                q: filter.stored(&clock)?,
+                q: filter.text(),
                 root: request.root.unwrap_or(false),
                 zone: clock.zone,
                 before: as_of,

@@ -12,7 +12,7 @@ use longhaul_http_types::{
     Retention, RetentionAge, Status, StatusCounts, phrase,
 };
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::{Feature, HubId, HubName, RetentionAges};
+use longhaul_types::{HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
 use super::{Answer, Done, answer, overview, time_skipping};
@@ -331,12 +331,8 @@ fn hub(
         retention: retention(dashboard.hubs().retention(id), origin),
         payload_bytes: Some(settings.payload_bytes),
         on_code_mismatch: Some(match settings.on_code_mismatch {
-            longhaul_types::OnCodeMismatch::Hold
-                if dashboard.router().has(Feature::CodeMismatchHolds) =>
-            {
-                OnCodeMismatch::Hold
-            }
-            _ => OnCodeMismatch::Fail,
+            longhaul_types::OnCodeMismatch::Hold => OnCodeMismatch::Hold,
+            longhaul_types::OnCodeMismatch::Fail => OnCodeMismatch::Fail,
         }),
         overrides_on_code_mismatch: settings.has_own_on_code_mismatch.then_some(true),
         manageable: manages(dashboard, caller),

@@ -318,8 +318,8 @@ pub(super) async fn tenants(
         .map(|(name, figures)| api::Tenant {
             name: name.to_string(),
             settings: settings::of_tenant(
-                Some(queue.effective().weight_of(name)),
-                queue.effective().limits_of(name),
+                Some(queue.definition.weight_of(name)),
+                queue.definition.limits_of(name),
             ),
             waiting: figures.waiting,
             running: figures.running,

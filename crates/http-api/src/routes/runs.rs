@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use axum::extract::{Path, State};
 use longhaul_engine::rewind;
 use longhaul_http_types::{Comparison, RewindPlan, Steps};
-use longhaul_types::Feature;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -39,14 +38,12 @@ pub(super) async fn steps(
         failed_step,
         ..
     } = Run::of(history.runs);
-    if dashboard.router().has(Feature::RewindOptions) {
-        let calls = rewind::steps(&events).into_iter();
-        let calls: HashMap<_, _> = calls
-            .map(|it| (it.attempts[0] as u64, it.call.get()))
-            .collect();
-        for step in &mut steps {
-            step.call = calls.get(&step.index).copied();
-        }
+    let calls = rewind::steps(&events).into_iter();
+    let calls: HashMap<_, _> = calls
+        .map(|it| (it.attempts[0] as u64, it.call.get()))
+        .collect();
+    for step in &mut steps {
+        step.call = calls.get(&step.index).copied();
     }
     answer(Steps {
         as_of: dashboard.now(),

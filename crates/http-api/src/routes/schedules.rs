@@ -174,9 +174,6 @@ pub(super) async fn create(
     }
     let (kind, id) = validation::creation(&request, dashboard.now())?;
     audit::notes().instance("create", id);
-    if kind == Kind::Cron {
-        dashboard.router().require(Feature::CronSchedules)?;
-    }
     let entities = lookup::entities(&dashboard, &hub, id).await?;
     if entities.iter().any(Entity::will_exist) {
         let message = format!("schedule {id} already exists");

@@ -5,7 +5,6 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use futures::future::join_all;
 use longhaul_http_types::Versions;
-use longhaul_types::Feature;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -40,7 +39,6 @@ pub(super) async fn list(
         let refusal = Refusal::invalid("the name is empty").about("name");
         return Err(refusal.hint("leave it out to count all orchestrations"));
     }
-    dashboard.router().require(Feature::OpenVersions)?;
     let permit = dashboard.budget().take().await?;
     let as_of = dashboard.now();
     let counts = dashboard

@@ -61,9 +61,6 @@ fn explain(gap: ActivityGap) -> String {
     match gap {
         ActivityGap::Cut => too_many_groups(),
         ActivityGap::Unindexed => UNINDEXED.to_owned(),
-        ActivityGap::EarlierRelease => {
-            "nodes that run release 0.4 cannot count activities; upgrade all nodes".to_owned()
-        }
     }
 }
 
@@ -191,7 +188,7 @@ mod tests {
 
     /// Returns each version with its open instances, activities, workers and state.
     fn totals(found: &Versions) -> Vec<(&str, [u64; 3], VersionState)> {
-        let versions = found.summary.iter().flat_map(|it| &it.versions);
+        let versions = found.summary.versions.iter();
         Vec::from_iter(versions.map(|it| {
             let version = it.version.as_deref().unwrap_or_default();
             (version, [it.open, it.activities, it.workers], it.state)
@@ -245,7 +242,7 @@ mod tests {
             worker("1", &["Order", "Ship"], &["Receipt"]),
         ];
         let found = find(vec![order("1"), receipts("1", 2, None)], workers);
-        let total = &found.summary.expect("present").versions[0];
+        let total = &found.summary.versions[0];
         assert_eq!((total.workers, total.workers_of_any_version), (2, 1));
         assert_eq!(total.activities_by_name[0].workers, 2);
     }
@@ -253,7 +250,6 @@ mod tests {
     #[test]
     fn nothing_has_drained_unless_every_partition_has_counted_its_activities() {
         for (gap, because) in [
-            (ActivityGap::EarlierRelease, "upgrade all nodes"),
             (ActivityGap::Unindexed, "being built"),
             (ActivityGap::Cut, "one name"),
         ] {
@@ -263,7 +259,7 @@ mod tests {
                 totals(&found),
                 [("1", [0, 0, 1], Unknown), ("2", [0, 1, 1], Active)]
             );
-            let summary = found.summary.expect("present");
+            let summary = found.summary;
             assert!(found.complete && !summary.complete);
             let reason = summary.incomplete_because.expect("a reason");
             assert!(reason.contains(because), "{reason}");

@@ -1,6 +1,6 @@
 //! Explains the failed operations and dropped signals of an entity, and warns of a state that is near its limit.
 //!
-//! All of these reasons have the kind `failing`, because the command line of release 0.3 refuses kinds that it does not know.
+//! All of these reasons have the kind `failing`.
 
 use longhaul_engine::entity::{DROPPED_WINDOW, FailureCount};
 use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, innermost};

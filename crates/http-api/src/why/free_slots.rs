@@ -15,7 +15,7 @@ use super::{Facts, format, reason};
 const BRIEF_WAIT: Duration = Duration::from_secs(5);
 
 /// Number of setbacks from which an item may be a suspect, of which a worker gets only a few. The leader reports most such cases,
-/// but not if it runs an earlier release, or if the worker has suspects of other nodes.
+/// but not if the worker has suspects of other nodes.
 const SUSPECT_SETBACKS: u32 = 2;
 
 /// A queued work item, and the workers that accept it.
@@ -106,7 +106,7 @@ impl Facts<'_> {
     /// Returns the possible reasons if the item is a start of a tenant whose instance limit has room.
     fn among_ordered_starts(&self, wait: &Wait<'_>, waited: &Phrase) -> Option<Reason> {
         let Hold { account, .. } = wait.hold.filter(|it| it.need == Need::Start)?;
-        let definition = self.queues.queues.get(&account.queue)?.effective();
+        let definition = &self.queues.queues.get(&account.queue)?.definition;
         let limit = definition.limits_of(&account.tenant).instances?;
         let figures = self.tenants.get(account)?;
         if figures.waiting <= 1 || figures.instances >= u64::from(limit) {

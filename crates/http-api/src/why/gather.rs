@@ -373,7 +373,7 @@ async fn places(
     let mut limits = BTreeSet::new();
     for hold in holds(inspection) {
         if let Some(queue) = queues.get(&hold.account.queue) {
-            limits.extend(wanted(queue.effective(), hold));
+            limits.extend(wanted(&queue.definition, hold));
         }
     }
     let asked = limits

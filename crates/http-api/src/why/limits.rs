@@ -51,7 +51,7 @@ impl Facts<'_> {
 
     /// Returns the limit that holds an item back, if it is not only the workers.
     pub(super) fn limited(&self, waited: &Phrase, Hold { account, need }: &Hold) -> Option<Reason> {
-        let definition = self.queues.queues.get(&account.queue)?.effective();
+        let definition = &self.queues.queues.get(&account.queue)?.definition;
         let (hub, queue) = (Phrase::name(self.hub), Phrase::name(&account.queue));
         if self.queues.limiter().is_none() {
             let text = phrase!(

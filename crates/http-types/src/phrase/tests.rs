@@ -122,10 +122,10 @@ fn a_command_after_a_colon_ends_the_plain_text() {
 }
 
 #[test]
-fn texts_of_earlier_releases_and_kinds_of_later_ones_are_no_commands() {
+fn plain_texts_and_unknown_kinds_are_no_commands() {
     let plain = "start `longhaul hub delete shop`";
-    let earlier = Phrase::default().or_plain(plain);
-    assert_eq!((commands(&earlier).len(), &*earlier.plain()), (0, plain));
+    let text = Phrase::default().or_plain(plain);
+    assert_eq!((commands(&text).len(), &*text.plain()), (0, plain));
     assert_eq!(Phrase::from("new").or_plain(plain).plain(), "new");
     let later = json!([{ "kind": "link", "text": "a" }]);
     assert_eq!(serde_json::from_value(later).ok(), Some(Phrase::quote("a")));

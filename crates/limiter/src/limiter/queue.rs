@@ -85,7 +85,7 @@ impl QueueState {
         for tenant in Vec::from_iter(self.tenants.blocked().cloned()) {
             self.unblock(&tenant);
         }
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         for lane in self.lanes.values_mut() {
             let round = Round::of(definition, lane.priority, lane.need);
             if std::mem::replace(&mut lane.round, round) != round {
@@ -142,7 +142,7 @@ impl QueueState {
         self.total.replace(old, new, returned);
         self.passing.replace(tenant, old.unused, new.unused);
         self.tenants
-            .replace(self.queue.effective(), tenant, [old, new], returned, now);
+            .replace(&self.queue.definition, tenant, [old, new], returned, now);
         self.unblock(tenant);
         if returned > 0 {
             self.ranking.note_returned();
@@ -172,7 +172,7 @@ impl QueueState {
             if let Some(lane) = self.lanes.get_mut(&id) {
                 let turn = self
                     .tenants
-                    .first_turn(self.queue.effective(), tenant, lane.round);
+                    .first_turn(&self.queue.definition, tenant, lane.round);
                 lane.set_turn(tenant, Some(turn));
             }
         }
@@ -204,7 +204,7 @@ impl QueueState {
             class: demand.class,
             need: demand.need,
             priority: demand.priority,
-            round: Round::of(self.queue.effective(), demand.priority, demand.need),
+            round: Round::of(&self.queue.definition, demand.priority, demand.need),
             room: 0,
             leftovers: None,
             pool: demand.pool,
@@ -240,7 +240,7 @@ impl QueueState {
                         turn: None,
                     },
                 );
-                let definition = self.queue.effective();
+                let definition = &self.queue.definition;
                 let first_turn = || {
                     Some(
                         self.tenants
@@ -281,7 +281,7 @@ impl QueueState {
 
     /// Treats the tenants with limits of their own as drained, because these limits may have been raised.
     pub(super) fn drain_named_tenants(&mut self, range: HashRange) {
-        for (name, settings) in &self.queue.effective().tenants {
+        for (name, settings) in &self.queue.definition.tenants {
             let needs = [
                 settings.limits.instances.map(|_| Need::Start),
                 settings.limits.concurrency.map(|_| Need::Run),
@@ -323,7 +323,7 @@ impl QueueState {
         let (chosen, id, turn, tenant) = loop {
             let (chosen, turn, tenant) = self.choose(now)?;
             let id = self.with_oldest_start(chosen, &tenant).unwrap_or(chosen);
-            let limit = self.queue.effective().limits_of(&tenant).instances;
+            let limit = self.queue.definition.limits_of(&tenant).instances;
             let limit = limit.filter(|_| self.lanes[&id].need == Need::Start);
             let lanes = &mut self.lanes;
             if limit.is_some() && !knows_all_starts {
@@ -338,7 +338,7 @@ impl QueueState {
             }
         };
         let tokens = self.tokens_for(id, &tenant, now);
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         let passes = self
             .passing
             .grant(definition, &tenant, tokens, self.granted);
@@ -389,7 +389,7 @@ impl QueueState {
         let Some(&wanted) = wanted else {
             return 1;
         };
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         let of_tenant = self.tenants.tokens(definition, tenant, now);
         let available = self
             .total
@@ -403,7 +403,7 @@ impl QueueState {
     /// Chooses by [rank](super::ranking) and priority, then the round that has waited longest for a permit, the tenant whose turn it
     /// is there, and the lane that has waited longest. [`BusyPools`] makes the exceptions.
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         self.reached = None;
         // Otherwise less urgent starts would take the places of those that wait for a lookup.
         let pending = self.lookups.by_priority(&self.lanes);
@@ -464,12 +464,12 @@ impl QueueState {
 
     /// Returns how many further items a tenant's own limit for this need allows.
     pub(super) fn places_of(&self, tenant: &str, need: Need) -> u32 {
-        self.tenants.places(self.queue.effective(), tenant, need)
+        self.tenants.places(&self.queue.definition, tenant, need)
     }
 
     /// Returns how many further items all of a tenant's own limits allow, including its rate.
     pub(super) fn room_of(&mut self, tenant: &Tenant, need: Need, now: Instant) -> u32 {
-        self.tenants.room(self.queue.effective(), tenant, need, now)
+        self.tenants.room(&self.queue.definition, tenant, need, now)
     }
 
     /// Returns whether work waited for a limit when [`QueueState::grant`] last returned `None`, or may wait for one on disk.
@@ -490,7 +490,7 @@ impl QueueState {
 
     /// Forgets the tenants that have nothing but instances. Lanes in which they wait learn their next turns first.
     pub(super) fn sweep(&mut self, now: Instant) {
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         let resting = self.tenants.resting(definition, now);
         for lane in self.lanes.values_mut() {
             // Either may be very large.
@@ -512,7 +512,7 @@ impl QueueState {
 
     pub(super) fn status(&mut self, now: Instant) -> Status {
         self.total.refill(self.allowance(), now);
-        let definition = self.queue.effective();
+        let definition = &self.queue.definition;
         let mut status = Status::default();
         for need in Need::ALL {
             let lanes = self.lanes.values().filter(|it| it.need == need);

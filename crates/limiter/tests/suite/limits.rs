@@ -692,20 +692,3 @@ fn a_tenant_without_a_backlog_passes_the_permits_of_one_with() {
     assert_eq!(next, ["large", "small", "tiny"]);
 }
 
-#[test]
-fn a_limit_under_a_legacy_tenant_name_is_enforced() {
-    let mut cluster = Cluster::new(NO_LIMITS, NO_LIMITS);
-    let mut legacy = definition(NO_LIMITS, NO_LIMITS);
-    legacy.tenant = "id-prefix::".parse().ok();
-    legacy.names = [vec![], vec![], vec!["agent".to_owned()]];
-    let settings = legacy.tenants.entry("@agent@acme".to_owned()).or_default();
-    settings.limits = limit(Need::Run, 1);
-    // An unchanged `sorted_at` keeps the sessions open.
-    let content = with(&cluster.queues, [(QUEUE, legacy)]).content();
-    cluster.define(Arc::new(HubQueues::stored(2, 1, content)));
-    cluster.add(5, RUN.of("acme"));
-    cluster.add(5, RUN.of("globex"));
-    cluster.settle();
-    let counts = ["acme", "globex"].map(|tenant| cluster.count(tenant, Need::Run));
-    assert_eq!(counts, [1, 5]);
-}

@@ -49,13 +49,13 @@ struct Recorded {
     uploaded: Option<(String, Bytes)>,
 }
 
-/// Returns the description of the backup, with the oldest format of rows.
+/// Returns the description of the backup, with the baseline format of rows.
 pub(super) fn description(config: &Config, node: &Node) -> Description {
     let spec = node.spec();
     Description {
         format: FORMAT,
         release: env!("CARGO_PKG_VERSION").to_owned(),
-        rows_format: Formats::OLDEST.rows,
+        rows_format: Formats::BASELINE.rows,
         partitions: spec.partitions.get().into(),
         replicas: spec.replicas.into(),
         interval_ms: config.backup.interval.as_millis() as u64,

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_cluster::meta::Meta;
 use longhaul_proto::backup::v1::{CheckResult, UploadReport};
-use longhaul_types::{Feature, NeedsUpgrade};
 use prost::Message;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -26,8 +25,6 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// This node's side of the exchange.
 #[derive(Default)]
 pub(super) struct Exchange {
-    /// Whether all nodes run a release with a checker.
-    pub(super) is_enabled: bool,
     /// The news for the next report.
     pub(super) unsent: UploadReport,
     /// The last result, and when it arrived.
@@ -38,9 +35,9 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// Returns the checked safe time, which is zero while none is known; `None` if the cluster has no checker yet.
-    pub(super) fn safe_time(&self) -> Option<Millis> {
-        self.is_enabled.then_some(Millis(self.result.safe))
+    /// Returns the checked safe time, which is zero while none is known.
+    pub(super) fn safe_time(&self) -> Millis {
+        Millis(self.result.safe)
     }
 
     pub(super) fn add_segment(&mut self, name: String) {
@@ -78,10 +75,7 @@ impl Exchange {
 pub(super) async fn run(shared: Arc<Shared>, meta: Meta, mut last: LastCheck) {
     loop {
         drop(timeout(2 * shared.settings.interval, shared.has_news.notified()).await);
-        if shared.exchange.lock().is_enabled {
-            send_report(&shared, &meta).await;
-        }
-        // Also without a checker, because the uploader notices another history, too.
+        send_report(&shared, &meta).await;
         last.save(&shared).await;
     }
 }
@@ -142,9 +136,6 @@ impl ContinuousBackup {
     /// The request cannot reach them, or the uploads have ended.
     pub fn renew_bases(&self) -> Result<Millis, String> {
         let (mut exchange, now) = (self.0.exchange.lock(), self.0.now());
-        if !exchange.is_enabled {
-            return Err(NeedsUpgrade(Feature::CheckedBackup).to_string());
-        }
         history::refuse_if_diverged(&self.0).map_err(|error| error.to_string())?;
         exchange.failure.clone().map_or(Ok(()), Err)?;
         exchange.note_times(0, now.0);

@@ -106,10 +106,7 @@ async fn delete_expired(shared: &Shared, expiry: &mut Expiry, node: NodeId) -> a
         .as_ref()
         .map(|it| it.timeline.clone());
     let checked = shared.exchange.lock().safe_time();
-    let safe = match checked {
-        Some(safe) => Millis::unless_zero(safe.0).filter(|_| known.is_some()),
-        None => source.safe_time().await?.0,
-    };
+    let safe = Millis::unless_zero(checked.0).filter(|_| known.is_some());
     let safe = safe.context("there is no restorable time")?;
     let timeline = source.timeline_after(&known.unwrap_or_default()).await?;
     // Only if the clocks of both the node and the store are ahead is anything deleted too early.

@@ -68,10 +68,7 @@ impl HeldLog {
     fn hold(&self, partition: &Partition) -> u64 {
         let (group, mark) = (partition.group(), partition.backup_state().upload);
         let mark = mark.filter(|it| it.destination == self.shared.destination);
-        let uploaded = match *self.shared.began.lock() {
-            Some(_) => mark.map_or(0, |it| it.index),
-            None => group.purgeable().unwrap_or(0),
-        };
+        let uploaded = mark.map_or(0, |it| it.index);
         let kept_after = group.kept_after().max(uploaded);
         group.keep_for_backup(kept_after);
         let log = self.files.wal.group(group_of(partition.id()));

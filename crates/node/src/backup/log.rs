@@ -269,7 +269,7 @@ impl LogUploader {
         let (slices, seals): (_, Vec<_>) = std::mem::take(&mut open.slices).into_iter().unzip();
         let (catalog, checked) = (
             open.catalog.clone(),
-            self.shared.exchange.lock().safe_time().map(|it| it.0),
+            Some(self.shared.exchange.lock().safe_time().0),
         );
         open.bytes = 0;
         let name = names::segment(

@@ -9,7 +9,6 @@ use longhaul_config::ByteCount;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_proto::admin::v1::backup_report::{Checked, Uploaded};
 use longhaul_proto::admin::v1::{BackupReport, BackupStatus, Finding, Severity};
-use longhaul_types::{Feature, NeedsUpgrade};
 use metrics::{counter, gauge};
 
 use super::{ContinuousBackup, Shared};
@@ -76,7 +75,7 @@ fn failure(shared: &Shared) -> Option<String> {
 
 fn is_behind(shared: &Shared, safe: Millis) -> bool {
     let late = shared.settings.interval * BEHIND_INTERVALS;
-    shared.began.lock().is_some_and(|it| it.elapsed() > late) && shared.now().since(safe) > late
+    shared.began.elapsed() > late && shared.now().since(safe) > late
 }
 
 /// Returns the findings about a bucket that answers, but cannot restore the present.
@@ -155,18 +154,9 @@ fn past_gap(shared: &Shared) -> Option<Finding> {
     ))
 }
 
-/// Returns the safe time, or zero. Until the cluster has a checker, that is the lowest of the partitions that this node leads.
+/// Returns the safe time, or zero.
 fn safe_time(shared: &Shared) -> Millis {
-    if let Some(checked) = shared.exchange.lock().safe_time() {
-        return checked;
-    }
-    let lowest = shared
-        .progress
-        .lock()
-        .values()
-        .map(|it| it.mark.safe_ms)
-        .min();
-    lowest.map_or_else(|| shared.now(), Millis)
+    shared.exchange.lock().safe_time()
 }
 
 impl ContinuousBackup {
@@ -182,8 +172,8 @@ impl ContinuousBackup {
                 .received_at
                 .map(|it| it.elapsed().as_millis() as u64);
             (
-                exchange.safe_time().map(|it| Checked {
-                    safe_ms: it.0,
+                Some(Checked {
+                    safe_ms: exchange.safe_time().0,
                     age_ms,
                 }),
                 exchange.result.read_back,
@@ -217,16 +207,6 @@ impl ContinuousBackup {
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
         let shared = &*self.0;
-        if shared.began.lock().is_none() {
-            let what = Phrase::value(NeedsUpgrade(Feature::ContinuousBackup));
-            let advice = "keep taking on-demand backups until then";
-            return vec![finding(
-                Severity::Note,
-                FindingKind::BackupWaitsForUpgrade,
-                what,
-                advice,
-            )];
-        }
         let (url, mut found) = (Phrase::name(&shared.url), damage(shared));
         found.extend(past_gap(shared));
         if let Some(error) = shared.forbidden_deletion.lock().as_ref().map(Phrase::quote) {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use longhaul_types::{FeatureLevel, NodeId};
+use longhaul_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use longhaul_cluster::durable_file::{DurableFile, FileError};
@@ -93,18 +93,13 @@ impl Identity {
     /// Creates the identity of a new directory, which does not belong to a cluster yet.
     pub(super) fn create(directory: [u8; 16], now: SystemTime) -> Self {
         Self {
-            format: OLDEST_FORMAT,
+            format: Formats::BASELINE.directory,
             directory,
             membership: None,
             incarnation: 0,
             created: humantime::format_rfc3339_seconds(now).to_string(),
             has_log: false,
         }
-    }
-
-    /// Returns the highest feature level whose files the directory's format allows.
-    pub(crate) fn level(&self) -> FeatureLevel {
-        Formats::with_directory(self.format).level
     }
 
     /// Reads the identity; returns `None` if the directory has none yet.

@@ -29,8 +29,6 @@ impl DataDir {
 mod tests {
     use std::time::SystemTime;
 
-    use longhaul_types::Release;
-
     use super::super::Fresh;
     use super::*;
 
@@ -56,14 +54,5 @@ mod tests {
         ] {
             assert_eq!(data.has_used_newer(version).ok(), Some(newer), "{version}");
         }
-    }
-
-    #[test]
-    fn going_back_to_a_release_with_the_same_version_is_not_too_late() {
-        let data = directory();
-        assert_eq!(data.has_used_newer(6).ok(), Some(false));
-        let is_too_late = |release: Release| data.has_used_newer(release.protocol()).ok();
-        assert_eq!(is_too_late(Release::V0_3), Some(false));
-        assert_eq!(is_too_late(Release::V0_2), Some(true));
     }
 }

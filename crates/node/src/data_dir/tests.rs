@@ -109,12 +109,12 @@ fn a_second_process_is_refused_with_the_name_of_the_first() {
 fn a_raised_format_survives_later_changes_and_never_falls() {
     let dir = TempDir::new().expect("a directory");
     let mut data = open(&dir).expect("opened");
+    assert_eq!(data.identity().format, 5, "a new directory");
+    data.raise_format(6).expect("written");
     data.raise_format(5).expect("written");
-    data.raise_format(4).expect("written");
     data.note_log().expect("written");
     drop(data);
-    let level = open(&dir).expect("reopened").identity().level();
-    assert_eq!(level, longhaul_types::FeatureLevel::V0_5);
+    assert_eq!(open(&dir).expect("reopened").identity().format, 6);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use longhaul_cluster::catalog::Catalog;
 use longhaul_partition::HoldPolicy;
-use longhaul_types::{Feature, OnCodeMismatch};
+use longhaul_types::OnCodeMismatch;
 use tokio::sync::{oneshot, watch};
 
 use super::CONFIRMATION_TIMEOUT;
@@ -20,18 +20,14 @@ pub(crate) fn follow(
     set: impl Fn(HoldPolicy) + Send + 'static,
 ) -> oneshot::Receiver<()> {
     set(HoldPolicy {
-        by_default: has_holds(&catalog.borrow()),
+        by_default: true,
         ..HoldPolicy::default()
     });
     let (confirm, confirmed) = oneshot::channel();
     tokio::spawn(async move {
         if let Some(newest) = newest.await {
             let wanted = policy_in(&newest, default);
-            // A new cluster records its features a moment after it has formed.
-            let is_current = |it: &Arc<Catalog>| match has_holds(&newest) {
-                true => has_holds(it) && policy_in(it, default) == wanted,
-                false => has_holds(it) || default == OnCodeMismatch::Fail,
-            };
+            let is_current = |it: &Arc<Catalog>| policy_in(it, default) == wanted;
             let caught_up = async { drop(catalog.wait_for(is_current).await) };
             drop(tokio::time::timeout(CONFIRMATION_TIMEOUT, caught_up).await);
         }
@@ -51,14 +47,7 @@ pub(crate) fn follow(
     confirmed
 }
 
-fn has_holds(catalog: &Catalog) -> bool {
-    catalog.level().has(Feature::CodeMismatchHolds)
-}
-
 fn policy_in(catalog: &Catalog, default: OnCodeMismatch) -> HoldPolicy {
-    if !has_holds(catalog) {
-        return HoldPolicy::default();
-    }
     let holds = |choice| choice == OnCodeMismatch::Hold;
     let hubs = catalog.hubs.list();
     let own = hubs.filter_map(|hub| Some((hub.id, holds(hub.settings.on_code_mismatch?))));
@@ -74,14 +63,12 @@ mod tests {
     use std::time::Duration;
 
     use longhaul_cluster::catalog::{Command, HubSetting};
+    use longhaul_types::HubId;
     use longhaul_types::OnCodeMismatch::{Fail, Hold};
-    use longhaul_types::{HubId, NeedsUpgrade};
 
     use super::super::testing::{self, Decided, name};
-    use super::super::{Creation, Decisions, HubError};
+    use super::super::{Creation, Decisions};
     use super::*;
-
-    const UPGRADE: Command = Command::RaiseProtocol(Feature::CodeMismatchHolds.protocol());
 
     fn start(
         decided: &Decided,
@@ -100,26 +87,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_default_applies_after_the_upgrade_unless_a_task_hub_overrides_it() {
+    async fn the_default_applies_unless_a_task_hub_overrides_it() {
         let decided = Decided::new();
         let (hubs, orders) = (
             testing::follow(&decided, Creation::Explicit),
             name("orders"),
         );
         let id = hubs.create(&orders).await.expect("created");
-        decided
-            .decide(Command::RaiseProtocol(7))
-            .await
-            .expect("decided");
         let (policy, confirmed) = start(&decided, ready(decided.newest().await.ok()), Hold);
-        assert!(!holds(&policy, id).await);
         confirmed.await.expect("confirmed");
-        assert!(!holds(&policy, id).await);
         let fail = HubSetting::OnCodeMismatch(Some(Fail));
-        let refusal = HubError::Upgrading(NeedsUpgrade(Feature::CodeMismatchHolds));
-        assert_eq!(hubs.set(&orders, fail).await, Err(refusal));
-
-        decided.decide(UPGRADE).await.expect("decided");
         assert!(holds(&policy, id).await);
         hubs.set(&orders, fail).await.expect("set");
         assert!(!holds(&policy, id).await);
@@ -136,9 +113,8 @@ mod tests {
     async fn a_node_with_an_outdated_catalog_holds_everything_until_it_has_caught_up() {
         let decided = Decided::new();
         let (orders, other) = (HubId(1), HubId(2));
-        for command in [UPGRADE, Command::CreateHub(name("orders"))] {
-            decided.decide(command).await.expect("decided");
-        }
+        let create = Command::CreateHub(name("orders"));
+        decided.decide(create).await.expect("decided");
         let missed = Command::SetHub(name("orders"), HubSetting::OnCodeMismatch(Some(Hold)));
         let mut newest = decided.newest().await.expect("read");
         Arc::make_mut(&mut newest).apply(missed.clone());
@@ -154,7 +130,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn without_a_majority_the_local_catalog_applies() {
         let decided = Decided::new();
-        decided.decide(UPGRADE).await.expect("decided");
         let (policy, confirmed) = start(&decided, ready(None), Fail);
         confirmed.await.expect("confirmed");
         assert!(!policy.borrow().holds_any());

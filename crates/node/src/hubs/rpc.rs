@@ -68,9 +68,7 @@ impl HubsOverRpc {
 fn refused(error: HubError) -> ChangeRefused {
     match error {
         HubError::Full { .. } => ChangeRefused::TooMany { max: HUBS_MAX },
-        HubError::Upgrading(_) | HubError::QueuesFull => {
-            ChangeRefused::Unavailable(error.to_string())
-        }
+        HubError::QueuesFull => ChangeRefused::Unavailable(error.to_string()),
         HubError::Unavailable(why) => ChangeRefused::Unavailable(why),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use longhaul_cluster::catalog::{Catalog, Command, Refusal, Reply};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::TaskQueues;
-use longhaul_types::{Feature, HubName};
+use longhaul_types::HubName;
 use tokio::sync::watch;
 
 use super::{CONFIRMATION_TIMEOUT, HubError, HubRegistry};
@@ -41,9 +41,8 @@ impl HubRegistry {
     /// Returns the task queues of the hub called `name`, with all changes that were committed before the call.
     ///
     /// # Errors
-    /// [`HubError`], also while some nodes do not know task queues.
+    /// [`HubError`].
     pub async fn newest_queues(&self, name: &HubName) -> Result<Arc<HubQueues>, HubError> {
-        self.require(Feature::TaskQueues).await?;
         let newest = self
             .decisions
             .newest()
@@ -66,7 +65,6 @@ impl HubRegistry {
         base: u64,
         change: Change,
     ) -> Result<bool, HubError> {
-        self.require(Feature::TaskQueues).await?;
         let command = Command::ChangeQueues {
             hub: name.clone(),
             base: Some(base),

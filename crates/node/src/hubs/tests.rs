@@ -226,7 +226,7 @@ async fn retention_follows_changes_of_the_hubs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn settings_of_a_hub_wait_for_the_upgrade_and_stay_until_the_hub_is_deleted() {
+async fn settings_of_a_hub_stay_until_the_hub_is_deleted() {
     use longhaul_cluster::catalog::Keep;
     let decided = Decided::new();
     let (hubs, orders) = (follow(&decided, Creation::Explicit), name("orders"));
@@ -239,12 +239,6 @@ async fn settings_of_a_hub_wait_for_the_upgrade_and_stay_until_the_hub_is_delete
             .map(|ages| ages.age(Status::Failed))
     };
     let hour = HubSetting::Retention(Some(Keep::Seconds(3_600)));
-    let refusal = HubError::Upgrading(NeedsUpgrade(Feature::HubSettings));
-    assert_eq!(hubs.set(&orders, hour).await, Err(refusal));
-    decided
-        .decide(Command::RaiseProtocol(6))
-        .await
-        .expect("decided");
     assert_eq!(hubs.set(&orders, hour).await, Ok(()));
 
     let emptied = hubs.recreate(&orders).await.expect("created anew");

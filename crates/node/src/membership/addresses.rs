@@ -44,6 +44,17 @@ pub(super) async fn follow(
     }
 }
 
+/// Returns the addresses that the three sources have now.
+pub(super) fn known(
+    formation: &Formation,
+    catalog: Option<&Catalog>,
+) -> BTreeMap<NodeId, Box<str>> {
+    let mut known = formation.addresses_seen().borrow().clone();
+    known.extend(of_members(catalog));
+    known.extend(formation.found().borrow().clone());
+    known
+}
+
 fn of_members(catalog: Option<&Catalog>) -> BTreeMap<NodeId, Box<str>> {
     let members = catalog.into_iter().flat_map(|it| it.members.present());
     let known = members.map(|(node, member)| (node, member.described.addresses.peers.clone()));

@@ -3,7 +3,6 @@
 use longhaul_http_types::phrase;
 use longhaul_partition::Partitions;
 use longhaul_proto::admin::v1::{Finding, Severity};
-use longhaul_types::{Feature, FeatureLevel};
 
 use crate::findings::{FindingKind, finding};
 
@@ -14,21 +13,14 @@ const ADVICE: &str = "start workers for the waiting work, or terminate or purge 
                       instances also use it if their task queue has --instances or --tenant-instances. Otherwise \
                       give the node more memory, raise memory.waiting, or add nodes";
 
-const UPGRADE_ADVICE: &str = "finalize the upgrade from 0.3, which moves the backlog to disk: upgrade all nodes and \
-                              remove node.compatible_with. Until then, start workers or raise memory.waiting";
-
 /// Returns the finding about the memory for the waiting work of a node, if there is one.
 #[must_use]
 pub fn waiting_finding(partitions: &Partitions) -> Option<Finding> {
     let waiting = &partitions.memory().waiting;
-    judge(
-        waiting.used(),
-        waiting.bytes_max(),
-        partitions.allowed_level(),
-    )
+    judge(waiting.used(), waiting.bytes_max())
 }
 
-fn judge(used: usize, max: usize, level: FeatureLevel) -> Option<Finding> {
+fn judge(used: usize, max: usize) -> Option<Finding> {
     let percent = used.saturating_mul(100) / max.max(1);
     let what = match percent {
         ..WARNING_PERCENT => return None,
@@ -41,31 +33,18 @@ fn judge(used: usize, max: usize, level: FeatureLevel) -> Option<Finding> {
             percent
         ),
     };
-    let advice = if level.has(Feature::WaitingIndex) {
-        ADVICE
-    } else {
-        UPGRADE_ADVICE
-    };
     // Never critical, because `cluster wait` would then stop the restarts that give the nodes more memory.
     Some(finding(
         Severity::Warning,
         FindingKind::WaitingMemory,
         what,
-        advice,
+        ADVICE,
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_advice_names_an_unfinished_upgrade() {
-        for (level, expected) in [(FeatureLevel::V0_3, true), (FeatureLevel::V0_4, false)] {
-            let advice = judge(900, 1_000, level).expect("a warning").advice;
-            assert_eq!(advice.contains("compatible_with"), expected);
-        }
-    }
 
     #[test]
     fn a_warning_comes_before_the_refusals() {
@@ -75,8 +54,7 @@ mod tests {
             (999, Some(false)),
             (1_000, Some(true)),
         ] {
-            let refuses = judge(used, 1_000, FeatureLevel::V0_4)
-                .map(|it| it.what.contains("so new instances"));
+            let refuses = judge(used, 1_000).map(|it| it.what.contains("so new instances"));
             assert_eq!(refuses, expected, "{used}");
         }
     }

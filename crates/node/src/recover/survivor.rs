@@ -17,6 +17,7 @@ use longhaul_wal::Wal;
 
 use crate::component_configs::{storage_config, wal_config};
 use crate::data_dir::DataDir;
+use crate::formats::Formats;
 use crate::machine::Machine;
 use crate::replicas::group_of;
 
@@ -34,8 +35,10 @@ pub(super) struct Survivor {
 impl Survivor {
     pub(super) fn open(dir: &Path, config: &Config, machine: &Machine) -> anyhow::Result<Self> {
         const NO_MEMBER: &str = "its node has never been a member of a cluster";
-        let data = DataDir::open(dir, machine.fresh_directory())?;
+        let mut data = DataDir::open(dir, machine.fresh_directory())?;
         let member = data.identity().membership.context(NO_MEMBER)?;
+        // Opening the store can write files that older releases cannot read.
+        data.raise_format(Formats::BASELINE.directory)?;
         let owner = longhaul_wal::Identity {
             cluster_id: member.cluster_id,
             node_id: member.node.0,
@@ -43,10 +46,7 @@ impl Survivor {
         let wal = machine
             .disk
             .open_log(wal_config(config, &data, machine), owner)?;
-        let storage = longhaul_storage::Config {
-            level: data.identity().level(),
-            ..storage_config(config, &machine.memory, 0)
-        };
+        let storage = storage_config(config, &machine.memory, 0);
         let store = machine.disk.open_store(&data.state_dir(), &storage)?;
         let catalog = meta::read_stopped(data.catalog_file(), &wal.group(meta::GROUP))?;
         Ok(Self {

@@ -59,7 +59,6 @@ impl Replayed {
         let cut = open_cut(
             &draft.0.join(REPLAYED),
             source.description.partitions,
-            formats,
             config,
             machine,
         )?;

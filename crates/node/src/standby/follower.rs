@@ -147,7 +147,6 @@ impl Follower {
         let cut = open_cut(
             &self.store_dir,
             state.description.partitions,
-            Formats::with_rows(state.description.rows_format),
             &self.config,
             &self.machine,
         )?;

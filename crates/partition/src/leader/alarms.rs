@@ -74,29 +74,26 @@ impl Leader {
     /// Returns each cursor that has rows left, with its position and the time up to which it reads.
     fn cursors(&self, now: Now) -> impl Iterator<Item = (Cursor, &Row, Timestamp)> {
         let has_room = self.has_room_for_timers_ahead();
-        self.indexed.iter().flat_map(move |indexed| {
-            let cursors = &indexed.alarms;
-            let of_kinds = cursors.by_kind.iter().flatten().filter_map(move |row| {
-                let until = match row.kind {
-                    AlarmKind::Start if cursors.starts_left == 0 => return None,
-                    AlarmKind::Terminate => Timestamp::MAX,
-                    _ => now.real(),
-                };
-                Some((Cursor::Of(row.kind), row, until))
-            });
-            let until = if has_room { Timestamp::MAX } else { now.at };
-            of_kinds.chain(
-                cursors
-                    .ahead
-                    .iter()
-                    .map(move |row| (Cursor::Ahead, row, until)),
-            )
-        })
+        let cursors = &self.indexed.alarms;
+        let of_kinds = cursors.by_kind.iter().flatten().filter_map(move |row| {
+            let until = match row.kind {
+                AlarmKind::Start if cursors.starts_left == 0 => return None,
+                AlarmKind::Terminate => Timestamp::MAX,
+                _ => now.real(),
+            };
+            Some((Cursor::Of(row.kind), row, until))
+        });
+        let until = if has_room { Timestamp::MAX } else { now.at };
+        of_kinds.chain(
+            cursors
+                .ahead
+                .iter()
+                .map(move |row| (Cursor::Ahead, row, until)),
+        )
     }
 
     fn has_room_for_timers_ahead(&self) -> bool {
-        let indexed = self.indexed.as_ref();
-        indexed.is_some_and(|it| self.timers.memory_bytes() < it.limits.spare_bytes)
+        self.timers.memory_bytes() < self.indexed.limits.spare_bytes
     }
 
     /// Returns the time until the next alarm or the end of the next delay; `None` if there is neither.
@@ -151,11 +148,11 @@ impl Leader {
         (now, budget): (Now, ReadBudget),
         notifications: &mut Notifications,
     ) -> Result<usize, TableFault> {
-        let Some(indexed) = &self.indexed else {
-            return Ok(0);
-        };
         let end = end_of_read(&from, until);
-        let rows = indexed.index.alarms(&from, end.as_ref(), PAGE_ROWS + 1)?;
+        let rows = self
+            .indexed
+            .index
+            .alarms(&from, end.as_ref(), PAGE_ROWS + 1)?;
         let mut read = 0;
         while let Some(row) = rows.get(read).filter(|it| it.at <= until)
             && read < PAGE_ROWS
@@ -172,7 +169,7 @@ impl Leader {
                 self.run_alarm(tables, effect, notifications)?;
             }
         }
-        let cursors = &mut self.indexed.as_mut().expect("just seen").alarms;
+        let cursors = &mut self.indexed.alarms;
         *cursors.get_mut(cursor) = rows.into_iter().nth(read).or(end);
         if from.kind == AlarmKind::Start {
             cursors.starts_left = cursors.starts_left.saturating_sub(read);
@@ -189,10 +186,7 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         let (is_ahead, has_room) = (now.ahead > SET_BACK_MIN, self.has_room_for_timers_ahead());
-        let Some(indexed) = &mut self.indexed else {
-            return Ok(());
-        };
-        let cursors = &mut indexed.alarms;
+        let cursors = &mut self.indexed.alarms;
         notifications.timers |= std::mem::replace(&mut cursors.starts_left, STARTS_MAX) == 0;
         for AlarmChange { alarm, is_added } in written {
             let armed_by = self.timers.armed_by(alarm);

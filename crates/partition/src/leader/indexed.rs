@@ -18,6 +18,10 @@ use crate::config::Config;
 /// Maximum number of rows that the windows read while the partition is locked once.
 const PAGE_ROWS: usize = 256;
 
+/// Number of [instances that were read out of turn](Leader::read_early) above which a checkpoint forgets them, so that a long build of
+/// the index does not fill the memory. Reading one again has no effect.
+const READ_EARLY_MAX: usize = 4_096;
+
 /// See [`Pager::tick`].
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -49,7 +53,7 @@ impl WaitingLimits {
     }
 }
 
-/// The state of a leader whose partition has an index.
+/// A leader's view of the index.
 #[derive(Debug)]
 pub(super) struct Indexed {
     pub(super) index: Arc<dyn Index>,
@@ -67,23 +71,11 @@ pub(super) struct Indexed {
     is_ticking: bool,
 }
 
-impl Leader {
-    /// Begins to use the partition's index, if it has one and this leader does not use it yet.
-    pub(crate) fn open_index(
-        &mut self,
-        tables: &mut PartitionTables,
-        limits: WaitingLimits,
-        now: Now,
-        notifications: &mut Notifications,
-    ) -> Result<(), TableFault> {
-        let Some((index, state)) = tables.index().filter(|_| self.indexed.is_none()) else {
-            return Ok(());
-        };
-        self.dispatcher
-            .paging
-            .open(index.clone(), limits.items, limits.given_back_items_min)?;
-        self.signs.limit(limits.spare_bytes);
-        self.indexed = Some(Indexed {
+impl Indexed {
+    /// Opens the index of a [prepared](crate::preparation) partition, which may still be incomplete.
+    pub(super) fn open(tables: &PartitionTables, limits: WaitingLimits, now: Now) -> Self {
+        let (index, state) = tables.index().expect("a prepared partition has an index");
+        Self {
             index,
             state,
             limits,
@@ -93,12 +85,11 @@ impl Leader {
             written_bytes: usize::MAX,
             next_tick: Instant::now() + TICK_INTERVAL,
             is_ticking: false,
-        });
-        self.stop_walking(tables);
-        (notifications.timers, notifications.reading) = (true, true);
-        self.follow_state()
+        }
     }
+}
 
+impl Leader {
     /// Follows a completed checkpoint.
     pub(crate) fn follow_checkpoint(
         &mut self,
@@ -107,15 +98,18 @@ impl Leader {
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        self.open_index(tables, limits, now, notifications)?;
         self.time_is(tables, now, notifications)?;
         Pager::new(&mut self.dispatcher, tables, now).follow_checkpoint(report, limits.items);
         self.follow_written_alarms(tables, &report.alarms, now, notifications)?;
         self.signs.limit(limits.spare_bytes);
-        let written_bytes = self.memory_bytes();
-        if let Some(indexed) = &mut self.indexed {
-            (indexed.state, indexed.limits, indexed.written_bytes) =
-                (report.state, limits, written_bytes);
+        self.indexed.written_bytes = self.memory_bytes();
+        (self.indexed.state, self.indexed.limits) = (report.state, limits);
+        if let Some(read_early) = self
+            .read_early
+            .as_mut()
+            .filter(|it| it.len() > READ_EARLY_MAX)
+        {
+            read_early.clear();
         }
         self.follow_state()?;
         self.end_access(tables, || now, notifications)?;
@@ -126,10 +120,11 @@ impl Leader {
     }
 
     /// Begins to read the marked instances once the index has all of them, and again if signs have had no room.
-    fn follow_state(&mut self) -> Result<(), TableFault> {
-        let Some(indexed) = self.indexed.as_mut().filter(|it| it.state.is_complete) else {
+    pub(super) fn follow_state(&mut self) -> Result<(), TableFault> {
+        let indexed = &mut self.indexed;
+        if !indexed.state.is_complete {
             return Ok(());
-        };
+        }
         let has_lacked_work = self.read_early.take().is_some();
         if has_lacked_work || (indexed.marks.is_empty() && self.signs.take_skipped()) {
             let classes = indexed.index.classes()?.into_iter();
@@ -141,16 +136,16 @@ impl Leader {
 
     /// Returns the number of alarms, in memory or on disk, and of delayed items.
     pub(crate) fn timer_count(&self) -> u64 {
-        self.timers.len() as u64 + self.indexed.as_ref().map_or(0, |it| it.state.alarms)
+        self.timers.len() as u64 + self.indexed.state.alarms
     }
 
     /// Returns whether some instances may lack their signs for attention.
     pub(crate) fn lacks_signs(&self) -> bool {
-        self.signs.has_skipped() || self.indexed.as_ref().is_some_and(|it| !it.marks.is_empty())
+        self.signs.has_skipped() || !self.indexed.marks.is_empty()
     }
 
     pub(super) fn has_marks_to_read(&self) -> bool {
-        self.signs.has_spare_room() && self.indexed.as_ref().is_some_and(|it| !it.marks.is_empty())
+        self.signs.has_spare_room() && !self.indexed.marks.is_empty()
     }
 
     /// Reads up to `limit` marked instances, if their signs have room.
@@ -159,13 +154,8 @@ impl Leader {
         tables: &mut dyn Tables,
         limit: usize,
     ) -> Result<(), TableFault> {
-        let indexed = self
-            .indexed
-            .as_mut()
-            .filter(|_| self.signs.has_spare_room());
-        let Some((indexed, (class, from))) =
-            indexed.and_then(|it| it.marks.pop().map(|next| (it, next)))
-        else {
+        let indexed = &mut self.indexed;
+        let Some((class, from)) = indexed.marks.pop_if(|_| self.signs.has_spare_room()) else {
             return Ok(());
         };
         let began = Instant::now();
@@ -185,9 +175,12 @@ impl Leader {
 
     /// Returns the time until the next page is due. Pages of work are due at once, and only those of marked instances wait.
     fn until_next_page(&self) -> Duration {
-        match (&self.unread, &self.indexed) {
-            (None, Some(indexed)) => indexed.marks_due.saturating_duration_since(Instant::now()),
-            _ => Duration::ZERO,
+        match self.unread {
+            None => self
+                .indexed
+                .marks_due
+                .saturating_duration_since(Instant::now()),
+            Some(_) => Duration::ZERO,
         }
     }
 
@@ -208,8 +201,7 @@ impl Leader {
             notifications.reading |= self.wants_rows();
         }
         // Setting an item aside writes nothing, so no checkpoint would wake the job.
-        let is_asleep = self.indexed.as_ref().is_some_and(|it| !it.is_ticking);
-        notifications.reading |= is_asleep && self.dispatcher.paging.needs_ticks();
+        notifications.reading |= !self.indexed.is_ticking && self.dispatcher.paging.needs_ticks();
         Ok(())
     }
 
@@ -221,38 +213,36 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<Option<Duration>, TableFault> {
         self.time_is(tables, now, notifications)?;
-        let mut until_tick = None;
-        if let Some(indexed) = &mut self.indexed {
-            if indexed.next_tick <= Instant::now() {
-                indexed.next_tick = Instant::now() + TICK_INTERVAL;
-                Pager::new(&mut self.dispatcher, tables, now).tick();
-            }
-            until_tick = Some(indexed.next_tick.saturating_duration_since(Instant::now()));
+        if self.indexed.next_tick <= Instant::now() {
+            self.indexed.next_tick = Instant::now() + TICK_INTERVAL;
+            Pager::new(&mut self.dispatcher, tables, now).tick();
         }
+        let until_tick = self
+            .indexed
+            .next_tick
+            .saturating_duration_since(Instant::now());
         self.follow_state()?;
         if self.until_next_page().is_zero() {
             self.read_next_page(tables, page, now, notifications)?;
         }
         let paging = &self.dispatcher.paging;
         let is_ticking = paging.has_unread(None) || paging.needs_ticks() || self.lacks_signs();
-        if let Some(indexed) = &mut self.indexed {
-            indexed.is_ticking = is_ticking;
-        }
+        self.indexed.is_ticking = is_ticking;
         Ok(if self.wants_rows() {
             Some(Duration::ZERO)
         } else if self.has_next_page() {
             Some(self.until_next_page())
         } else {
-            until_tick.filter(|_| is_ticking)
+            is_ticking.then_some(until_tick)
         })
     }
 
     /// Lets task queues find the holders of their places without reading all active instances.
     pub(crate) fn find_holders(&mut self, tables: &mut PartitionTables) -> Result<(), TableFault> {
-        if let Some(indexed) = self.indexed.as_ref().filter(|it| it.state.is_complete) {
+        if self.indexed.state.is_complete {
             self.dispatcher
                 .flow_control
-                .find_holders_in_index(&*indexed.index, || tables.unwritten_keys())?;
+                .find_holders_in_index(&*self.indexed.index, || tables.unwritten_keys())?;
         }
         Ok(())
     }

@@ -24,19 +24,9 @@ impl Leader {
         let pinned = memory::lease_bytes(&self.dispatcher)
             + memory::place_bytes(&self.dispatcher)
             + memory::hold_bytes(&self.dispatcher);
-        let written = self
-            .indexed
-            .as_ref()
-            .map_or(bytes, |it| it.written_bytes.max(pinned).min(bytes));
+        let written = self.indexed.written_bytes.max(pinned).min(bytes);
         self.unwritten_bytes = (bytes - written) as u64;
         self.memory.set(written);
-        let is_upgrading = match &self.indexed {
-            // An idle partition can stay at an old feature level long after the upgrade.
-            None => bytes > 0,
-            // The backlog leaves memory only as it is indexed.
-            Some(it) => self.memory.is_upgrading() && !it.state.is_complete,
-        };
-        self.memory.set_upgrading(is_upgrading);
         self.dispatcher.is_memory_full = self.memory.budget().is_nearly_full();
     }
 

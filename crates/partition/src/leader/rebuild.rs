@@ -1,6 +1,8 @@
 //! Derives the work of a new leader from the replicated state, a page at a time, while it already accepts commands.
 //!
-//! With an index of waiting work, the leader reads only the records with unwritten changes. Without one, it walks all active records.
+//! The leader reads only the records with unwritten changes, because the index of waiting work has the rest, or reports it as it is
+//! built.
+//!
 //! A command may change an instance before its page is read. Its work is then offered twice, and its timers are armed twice. Neither
 //! has an effect.
 
@@ -8,41 +10,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use longhaul_dispatch::{Activities, Dispatcher, Item, WorkKind};
-use longhaul_engine::entity::is_built_in;
 use longhaul_engine::{
-    Effect, InstanceKey, Now, ReadBudget, TableFault, Tables, outstanding, outstanding_messages,
-    outstanding_of,
+    Effect, InstanceKey, Now, ReadBudget, TableFault, Tables, outstanding_messages, outstanding_of,
 };
 use longhaul_storage::{PartitionTables, Unindexed};
 
 use super::alarms::stored_alarm;
-use super::{EarlierLeases, Leader, Notifications};
+use super::indexed::Indexed;
+use super::{EarlierLeases, Leader, Notifications, WaitingLimits};
 use crate::attention::{Signs, Surveys};
 use crate::memory::Budget;
 use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
 use crate::waiters::Waiters;
 
-/// The instances and entities that a leader has not read yet.
-#[derive(Debug)]
-pub(super) enum Unread {
-    /// All active ones after this key.
-    Active(Option<InstanceKey>),
-    /// These, whose last changes the index lacks.
-    Unwritten(BTreeSet<InstanceKey>),
-}
-
 impl Leader {
-    /// Creates a leader that knows its outbox, but no instance: see [`Leader::read_next_page`].
+    /// Creates a leader that knows its outbox and the classes of its index, but no instance: see [`Leader::read_next_page`].
     pub(crate) fn new(
         term: u64,
-        dispatcher: Dispatcher,
-        memory: &Budget,
-        tables: &mut dyn Tables,
+        mut dispatcher: Dispatcher,
+        (memory, limits): (&Budget, WaitingLimits),
+        tables: &mut PartitionTables,
         earlier: EarlierLeases,
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<Self, TableFault> {
+        let indexed = Indexed::open(tables, limits, now);
+        dispatcher.paging.open(
+            indexed.index.clone(),
+            limits.items,
+            limits.given_back_items_min,
+        )?;
         let mut leader = Self {
             term,
             dispatcher,
@@ -54,9 +52,9 @@ impl Leader {
             outbox: BTreeMap::new(),
             delivered: BTreeMap::new(),
             unwritten_bytes: 0,
-            unread: Some(Unread::Active(None)),
+            unread: Some(tables.unwritten_keys()),
             read_early: Some(BTreeSet::new()),
-            indexed: None,
+            indexed,
             earlier,
             withheld: Vec::new(),
             ahead: now.ahead,
@@ -65,6 +63,8 @@ impl Leader {
             last_session: 0,
             next_tending: None,
         };
+        leader.signs.limit(limits.spare_bytes);
+        leader.follow_state()?;
         for effect in outstanding_messages(tables)? {
             leader.run(tables, effect, notifications)?;
         }
@@ -79,53 +79,9 @@ impl Leader {
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        match &self.unread {
-            Some(Unread::Active(after)) => {
-                let after = after.clone();
-                let keys = self.read_page(tables, limit, now, notifications)?;
-                // While their records are in memory.
-                tables.count_running(after.as_ref(), &keys, self.unread.is_none())
-            }
-            Some(Unread::Unwritten(_)) => self.read_unwritten(tables, limit, now, notifications),
+        match self.unread.take() {
+            Some(unread) => self.read_unwritten(tables, unread, limit, now, notifications),
             None => self.read_marks(tables, limit),
-        }
-    }
-
-    /// Offers the work and arms the timers of the next active instances and entities. Returns their keys.
-    pub(super) fn read_page(
-        &mut self,
-        tables: &mut dyn Tables,
-        limit: usize,
-        now: Now,
-        notifications: &mut Notifications,
-    ) -> Result<Vec<InstanceKey>, TableFault> {
-        let Some(Unread::Active(after)) = &self.unread else {
-            return Ok(Vec::new());
-        };
-        self.dispatcher.time_is(now.at);
-        let page = outstanding(tables, after.as_ref(), limit, now)?;
-        self.unread = page.next.map(|next| Unread::Active(Some(next)));
-        self.read_early.take_if(|_| self.unread.is_none());
-        for effect in page.effects {
-            match effect {
-                Effect::TurnReady { key, .. } => self.offer_stored(tables, Item::Turn(key), now)?,
-                Effect::BatchReady { key } if !is_built_in(&key.id) => {
-                    self.offer_stored(tables, Item::Batch(key), now)?
-                }
-                Effect::ActivityReady { key, seq, .. } => {
-                    self.offer_stored(tables, Item::Activity(key, seq), now)?
-                }
-                other => self.run(tables, other, notifications)?,
-            }
-        }
-        self.end_page(tables, &page.keys)?;
-        Ok(page.keys)
-    }
-
-    /// Ends the walk over all active records, because the partition has an index now.
-    pub(super) fn stop_walking(&mut self, tables: &mut PartitionTables) {
-        if self.unread.is_some() {
-            self.unread = Some(Unread::Unwritten(tables.unwritten_keys()));
         }
     }
 
@@ -133,13 +89,11 @@ impl Leader {
     fn read_unwritten(
         &mut self,
         tables: &mut PartitionTables,
+        mut unread: BTreeSet<InstanceKey>,
         limit: usize,
         now: Now,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let Some(Unread::Unwritten(mut unread)) = self.unread.take() else {
-            return Ok(());
-        };
         self.dispatcher.time_is(now.at);
         let (mut keys, budget) = (Vec::new(), ReadBudget::begin(tables));
         while keys.len() < limit
@@ -163,15 +117,7 @@ impl Leader {
             keys.push(key);
         }
         notifications.timers |= unread.is_empty();
-        self.unread = (!unread.is_empty()).then_some(Unread::Unwritten(unread));
-        self.end_page(tables, &keys)
-    }
-
-    fn end_page(
-        &mut self,
-        tables: &mut dyn Tables,
-        keys: &[InstanceKey],
-    ) -> Result<(), TableFault> {
+        self.unread = (!unread.is_empty()).then_some(unread);
         for key in keys.iter().filter(|key| !key.id.is_entity()) {
             self.follow_instance(tables, key)?;
         }
@@ -205,11 +151,11 @@ impl Leader {
 
     /// Returns whether unwritten alarms are not read yet. No alarm is due meanwhile, because one of these may be earlier.
     pub(super) fn is_reading_unwritten(&self) -> bool {
-        matches!(self.unread, Some(Unread::Unwritten(_)))
+        self.unread.is_some()
     }
 
-    /// Reads an instance or entity out of turn if one of its timers is armed, which could otherwise fire before an earlier one. Returns
-    /// whether the effect was carried out with that.
+    /// Reads an instance or entity out of turn if one of its timers is armed while the index is incomplete, because it could otherwise fire
+    /// before an earlier one. Returns whether the effect was carried out with that.
     pub(super) fn read_early(
         &mut self,
         tables: &mut dyn Tables,
@@ -222,8 +168,7 @@ impl Leader {
         else {
             return Ok(false);
         };
-        let is_walked = matches!(&self.unread, Some(Unread::Active(Some(after))) if key <= after);
-        if is_walked || !read_early.insert(key.clone()) {
+        if !read_early.insert(key.clone()) {
             return Ok(false);
         }
         let mut effects = Vec::new();

@@ -5,12 +5,12 @@ use std::time::Duration;
 use longhaul_dispatch::{RedeliveryPolicy, Tenure, Tokens, report};
 use longhaul_engine::command::{CreateInstance, ReusePolicy, Undo};
 use longhaul_engine::history::event;
-use longhaul_engine::mem::MemTables;
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::turn::{Action, Answer, Decided, decide};
 use longhaul_engine::{Status, apply};
-use longhaul_types::{ExecutionId, InstanceId, PartitionCount};
+use longhaul_storage::{MemStore, PartitionTables, Store};
+use longhaul_types::{ExecutionId, FeatureLevel, InstanceId, PartitionCount};
 
 use super::*;
 
@@ -24,13 +24,13 @@ fn fresh(number: u128) -> ExecutionId {
     ExecutionId::from_random(number.to_be_bytes())
 }
 
-fn do_it(tables: &mut MemTables, command: Command) {
+fn do_it(tables: &mut PartitionTables, command: Command) {
     let outcome = apply(tables, NOW, command).expect("memory does not fail");
     assert_eq!(outcome.reply, Reply::Done);
 }
 
 /// Returns the completion of the next turn, of which the worker consumes `taken` events.
-fn answered(tables: &mut MemTables, taken: u32, actions: Vec<Decided>) -> Command {
+fn answered(tables: &mut PartitionTables, taken: u32, actions: Vec<Decided>) -> Command {
     let turn = dispatch::take_turn(tables, &key(), NOW, false).expect("memory does not fail");
     let answer = Answer {
         actions,
@@ -44,15 +44,25 @@ fn answered(tables: &mut MemTables, taken: u32, actions: Vec<Decided>) -> Comman
     Command::CompleteTurn(Box::new(turn))
 }
 
-/// Creates an instance whose first turn is ready.
-fn created() -> MemTables {
+/// Returns tables with an instance whose first turn is ready and unwritten.
+fn created() -> PartitionTables {
+    created_at(FeatureLevel::CURRENT)
+}
+
+fn created_at(level: FeatureLevel) -> PartitionTables {
     let count = PartitionCount::new(1).expect("a power of two");
-    let mut tables = MemTables::new(PartitionState::new(PartitionId(0), count));
+    let state = PartitionState {
+        level,
+        ..PartitionState::new(PartitionId(0), count)
+    };
+    let rows = MemStore::new().partition(state.id).expect("memory");
+    let mut tables = PartitionTables::open(rows, state, usize::MAX).expect("memory");
+    tables.write_through().expect("memory");
     create(&mut tables, key());
     tables
 }
 
-fn create(tables: &mut MemTables, key: InstanceKey) {
+fn create(tables: &mut PartitionTables, key: InstanceKey) {
     let creation = Creation {
         execution: fresh(1),
         name: "Job".into(),
@@ -73,7 +83,7 @@ fn create(tables: &mut MemTables, key: InstanceKey) {
     do_it(tables, Command::CreateInstance(Box::new(create)));
 }
 
-fn failed() -> MemTables {
+fn failed() -> PartitionTables {
     let mut tables = created();
     let end = Decided {
         id: 1,
@@ -88,7 +98,7 @@ fn failed() -> MemTables {
     tables
 }
 
-fn raise(tables: &mut MemTables) {
+fn raise(tables: &mut PartitionTables) {
     let event = event::event_raised(NOW, "Go", None);
     do_it(tables, Command::RaiseEvent { key: key(), event });
 }
@@ -118,7 +128,7 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
     assert!(matches!(target, CommandTarget::IdleTurn(it) if it == key()));
 }
 
-fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
+fn new_leader(tables: &mut PartitionTables, now: Now) -> Leader {
     let tenure = Tenure {
         began_at: now.at,
         ..Tenure::of_whole(1)
@@ -127,7 +137,10 @@ fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
     let leader = Leader::new(
         1,
         dispatcher,
-        &crate::Budget::new(usize::MAX),
+        (
+            &crate::Budget::new(usize::MAX),
+            WaitingLimits::new(usize::MAX, &crate::Config::default()),
+        ),
         tables,
         EarlierLeases::None,
         now,
@@ -136,14 +149,14 @@ fn new_leader(tables: &mut MemTables, now: Now) -> Leader {
     leader.expect("readable")
 }
 
-fn read_page(leader: &mut Leader, tables: &mut MemTables, now: Now) -> bool {
-    let read = leader.read_page(tables, 2, now, &mut Notifications::default());
+fn read_page(leader: &mut Leader, tables: &mut PartitionTables, now: Now) -> bool {
+    let read = leader.read_next_page(tables, 2, now, &mut Notifications::default());
     read.expect("readable");
     leader.is_reading()
 }
 
 /// Applies a command, and lets the leader follow it.
-fn commit(leader: &mut Leader, tables: &mut MemTables, command: Command) {
+fn commit(leader: &mut Leader, tables: &mut PartitionTables, command: Command) {
     let target = CommandTarget::of(&command);
     let outcome = apply(tables, NOW, command).expect("memory does not fail");
     let notifications = &mut Notifications::default();
@@ -192,7 +205,7 @@ fn a_new_leader_serves_before_it_has_read_everything_and_offers_each_turn_once()
 }
 
 #[test]
-fn a_new_timer_does_not_fire_before_an_earlier_one_that_the_leader_has_not_read() {
+fn a_new_timer_does_not_fire_before_an_earlier_one_that_is_not_indexed_yet() {
     let at = |seconds| NOW + Duration::from_secs(seconds);
     let timer = |id, seconds| {
         let action = Action::CreateTimer {
@@ -200,11 +213,23 @@ fn a_new_timer_does_not_fire_before_an_earlier_one_that_the_leader_has_not_read(
         };
         vec![Decided { id, action }]
     };
-    let mut tables = created();
+    let mut tables = created_at(FeatureLevel::V0_3);
+    create(
+        &mut tables,
+        InstanceKey::new(HubId(1), InstanceId::trusted("a")),
+    );
     let first = answered(&mut tables, 1, timer(1, 5));
     do_it(&mut tables, first);
     raise(&mut tables);
+    tables.write_through().expect("memory");
+    do_it(
+        &mut tables,
+        Command::RaiseFeatureLevel(FeatureLevel::BASELINE),
+    );
+    tables.limit_index_upkeep(1);
+    tables.write_through().expect("memory");
     let mut leader = new_leader(&mut tables, NOW.into());
+    assert_eq!(leader.timer_count(), 0, "only \"a\" is indexed");
     let second = answered(&mut tables, 1, timer(2, 9));
     commit(&mut leader, &mut tables, second);
     let due = leader.timers.take_due(at(9).into(), 10);

@@ -8,17 +8,6 @@ use super::*;
 use crate::Config;
 use crate::testing::{Node, key, until};
 
-#[test]
-fn earlier_releases_get_one_command_for_each_target() {
-    let lanes = [(PartitionId(1), 7), (PartitionId(2), 9)];
-    let single = lanes.map(|(target, through)| Command::AckOutbox { target, through });
-    assert_eq!(acknowledgements(&lanes, FeatureLevel::V0_2), single);
-    assert_eq!(
-        acknowledgements(&lanes, FeatureLevel::V0_3),
-        [Command::AckOutboxes(lanes.into())]
-    );
-}
-
 #[tokio::test(start_paused = true)]
 async fn one_entry_removes_the_messages_for_all_targets() {
     let node = Node::with_partitions(Config::default(), 8).await;

@@ -6,7 +6,6 @@
 use longhaul_dispatch::report::{self, memory};
 use longhaul_engine::message::MessageBody;
 use longhaul_engine::{Command, InstanceKey, Tables};
-use longhaul_types::Feature;
 
 use crate::errors::ProposeError;
 use crate::leader::Leader;
@@ -44,9 +43,7 @@ pub(super) fn admit<'a>(
     let places = memory::places_in(&leader.dispatcher, key.hub);
     let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + places + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
-        let full = if !tables.partition().level.has(Feature::WaitingIndex) {
-            FullBudget::UnfinishedUpgrade(budget.bytes_max())
-        } else if 2 * memory::place_bytes(&leader.dispatcher) > leader.memory_bytes() {
+        let full = if 2 * memory::place_bytes(&leader.dispatcher) > leader.memory_bytes() {
             FullBudget::Places(budget.bytes_max())
         } else {
             FullBudget::Waiting(budget.bytes_max())

@@ -51,6 +51,14 @@ pub(crate) struct Member {
 impl Cluster {
     /// Starts the nodes and initialises their partition.
     pub(crate) async fn start(nodes: u64, config: Config) -> Self {
+        Self::start_on((0..nodes).map(|_| MemStore::new()), config).await
+    }
+
+    /// Starts a node on each store. They must all have the same rows.
+    pub(crate) async fn start_on(
+        stores: impl IntoIterator<Item = MemStore>,
+        config: Config,
+    ) -> Self {
         let mut cluster = Self {
             network: MemoryLinks::new(),
             members: Vec::new(),
@@ -59,8 +67,8 @@ impl Cluster {
                 ..config
             },
         };
-        for _ in 0..nodes {
-            cluster.add().await;
+        for store in stores {
+            cluster.add_on(store).await;
         }
         let voters: BTreeSet<NodeId> = cluster.members.iter().map(|it| it.id).collect();
         let founder = &cluster.members[0].partitions;
@@ -70,10 +78,13 @@ impl Cluster {
 
     /// Adds a node whose replica is not a member of the group yet. Returns the node's index.
     pub(crate) async fn add(&mut self) -> usize {
+        self.add_on(MemStore::new()).await
+    }
+
+    async fn add_on(&mut self, store: MemStore) -> usize {
         let id = NodeId(self.members.len() as u64 + 1);
         let (stalled, stalls) = watch::channel(false);
         let files = SimFiles::default();
-        let store = MemStore::new();
         let faults = Arc::<Mutex<Vec<String>>>::default();
         let told = faults.clone();
         let partitions = Partitions::new(Setup {

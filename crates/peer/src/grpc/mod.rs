@@ -22,7 +22,10 @@ use std::{collections::BTreeMap, fmt, io, net::SocketAddr, sync::Arc, time::Dura
 use futures::{FutureExt, future::BoxFuture};
 use longhaul_types::NodeId;
 use parking_lot::Mutex;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::{SetOnce, mpsc},
+    task::JoinSet,
+};
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
@@ -138,6 +141,8 @@ struct Shared {
     slots: Mutex<BTreeMap<(NodeId, Class), Arc<dial::Slot>>>,
     meters: BTreeMap<Class, ClassMeters>,
     warnings: warnings::RecentWarnings,
+    /// See [`Links::older_member`].
+    older_member: SetOnce<NodeId>,
     /// Cancelled to end every link.
     closing: CancellationToken,
 }
@@ -184,6 +189,7 @@ impl GrpcLinks {
             slots: Mutex::default(),
             meters: meters.into(),
             warnings: warnings::RecentWarnings::default(),
+            older_member: SetOnce::new(),
             closing: CancellationToken::new(),
         });
         let mut jobs = JoinSet::new();
@@ -224,6 +230,11 @@ impl Links for GrpcLinks {
 
     fn speaks(&self) -> Versions {
         self.0.shared.identity.speaks
+    }
+
+    fn older_member(&self) -> BoxFuture<'static, NodeId> {
+        let shared = self.0.shared.clone();
+        async move { *shared.older_member.wait().await }.boxed()
     }
 
     fn give_up(&self, node: NodeId) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream::BoxStream};
 use longhaul_proto::peer::v1::{self as proto, peer_server::Peer};
+use longhaul_types::NodeId;
 use tokio::{sync::mpsc, time};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -69,15 +70,26 @@ impl PeerService {
 
     /// Returns the identity of the node that opens a stream, if it is allowed to.
     fn admit(&self, first: Option<proto::Frame>, caller: &Caller) -> Result<Identity, Refusal> {
-        let them = introduced(first, &self.0.identity)?;
-        if let Guard::Tls(tls) = &self.0.guard {
-            let certificate = caller.certificate.as_ref();
-            if !certificate.is_some_and(|certificate| tls.is_of(certificate, them.node)) {
-                return Err(Refusal::Certificate(them.node));
-            }
+        let introduced = introduced(first, &self.0.identity);
+        if let Err(Refusal::Older(node)) = introduced {
+            self.check_certificate(caller, node)?;
+            // Only the first one is reported.
+            let _ = self.0.older_member.set(node);
         }
+        let them = introduced?;
+        self.check_certificate(caller, them.node)?;
         self.0.known.lock().meet(&them, &self.0.closing)?;
         Ok(them)
+    }
+
+    fn check_certificate(&self, caller: &Caller, node: NodeId) -> Result<(), Refusal> {
+        let certificate = caller.certificate.as_ref();
+        match &self.0.guard {
+            Guard::Tls(tls) if !certificate.is_some_and(|it| tls.is_of(it, node)) => {
+                Err(Refusal::Certificate(node))
+            }
+            Guard::Tls(_) | Guard::PlainText { .. } => Ok(()),
+        }
     }
 }
 

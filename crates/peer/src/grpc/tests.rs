@@ -369,6 +369,25 @@ async fn nodes_of_other_clusters_are_refused_and_not_asked_again_soon() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_is_older_than_the_previous_release_is_rejected_and_reported() {
+    let world = World::new();
+    let speaks = Versions {
+        oldest: 1,
+        newest: Versions::OURS.oldest - 1,
+    };
+    let older = world.start(Identity {
+        speaks,
+        ..identity(1)
+    });
+    let current = world.start(identity(2));
+    let mut reported = current.older_member();
+    assert_eq!((&mut reported).now_or_never(), None);
+    let expected = Refusal::Theirs(Refusal::Older(NodeId(1)).to_string());
+    assert_eq!(refused(&older, 2).await, expected);
+    assert_eq!(reported.await, NodeId(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_at_the_address_of_another_node_is_refused() {
     let world = World::new();
     let (first, second) = (world.start(identity(1)), world.start(identity(2)));

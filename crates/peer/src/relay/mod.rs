@@ -120,6 +120,10 @@ impl Links for RelayedLinks {
         self.0.direct.speaks()
     }
 
+    fn older_member(&self) -> BoxFuture<'static, NodeId> {
+        self.0.direct.older_member()
+    }
+
     fn give_up(&self, node: NodeId) {
         self.0.direct.give_up(node);
         self.0.routes.end_tunnels(node);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use longhaul_types::{Feature, NodeId};
+use longhaul_types::NodeId;
 use metrics::Gauge;
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
@@ -33,8 +33,6 @@ struct Route {
     direct: usize,
     /// Since when there has been one without interruption.
     direct_since: Instant,
-    /// Whether the last direct link had a protocol version with relaying.
-    can_relay: bool,
     /// Whether the last direct attempt was refused. A relay must not get around the checks of the handshake.
     is_refused: bool,
     /// The relay for new links. Each caller that waits for a link has a receiver.
@@ -131,7 +129,6 @@ impl Routes {
                 route.direct_since = Instant::now();
             }
             route.direct += 1;
-            route.can_relay = link.version >= Feature::RelayedLinks.protocol();
             route.forget_relay();
         });
         link.receiver.hold(DirectLink(self.clone(), link.peer));
@@ -196,7 +193,6 @@ impl Table {
         self.routes.entry(node).or_insert_with(|| Route {
             direct: 0,
             direct_since: Instant::now(),
-            can_relay: false,
             is_refused: false,
             relay: watch::Sender::new(None),
             is_searching: false,
@@ -209,7 +205,7 @@ impl Table {
 impl Route {
     /// Returns whether the node can be a relay, or the target of links that this node relays.
     fn is_usable(&self) -> bool {
-        self.direct > 0 && self.can_relay
+        self.direct > 0
     }
 
     /// Returns whether a relay is missing. A node with a direct link of another class is not cut off, but starts or stops.

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use futures::future::{join, ready};
-use longhaul_types::Release;
 use tokio::task::JoinSet;
 
 use super::*;
@@ -299,17 +298,6 @@ async fn a_node_that_is_down_costs_each_other_one_a_question_every_few_seconds()
     // tidy: the clock is paused.
     time::sleep(MINUTE).await;
     assert_eq!(mesh.relay_attempts(), before);
-}
-
-#[tokio::test(start_paused = true)]
-async fn nothing_is_relayed_for_through_or_to_a_node_of_an_earlier_release() {
-    for older in [ONE, TWO, THREE] {
-        let hub = MemoryLinks::new();
-        hub.let_speak(older, Versions::of(Release::V0_3));
-        let mesh = Mesh::start(3, |id| hub.of(id)).await;
-        cut(&hub, ONE, TWO);
-        assert!(mesh.link(MINUTE).await.is_none(), "{older}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

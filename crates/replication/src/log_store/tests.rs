@@ -148,7 +148,6 @@ async fn only_entries_that_pass_the_filter_are_compressed() {
         files: || Arc::new(SimFiles::new()),
     };
     let ((_dir, wal), mut log, _machine) = builder.build().await.expect("built");
-    wal.allow_compression();
     log.set_compression_filter(|commands| commands.starts_with(b"y"));
     for (index, filler, is_compressed) in [(0, b'y', true), (1, b'n', false)] {
         let payload = EntryPayload::Normal(Content::Commands(vec![filler; 10_000].into()));

@@ -7,12 +7,12 @@ use futures::future::join_all;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::attention::{Flag, Summary};
 use longhaul_proto::routing::v1::{request, response};
-use longhaul_types::{Feature, HashRange, HubId};
+use longhaul_types::{HashRange, HubId};
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::values::{key, key_to_wire};
 use crate::codec::{Malformed, attention};
-use crate::errors::{Failure, ReadError};
+use crate::errors::Failure;
 use crate::partition_client::PartitionClient;
 use crate::router::Router;
 
@@ -67,14 +67,7 @@ impl Router {
 }
 
 impl PartitionClient {
-    /// Refuses a question about flags while a leader may not know them.
-    pub(super) fn need_flags(&self) -> Result<(), ReadError> {
-        let known = self.router.require(Feature::AttentionFilter);
-        known.map_err(|refusal| ReadError::Unavailable(refusal.to_string().into()))
-    }
-
     async fn try_briefly<C: Call>(&self, call: C) -> Option<C::Reply> {
-        self.need_flags().ok()?;
         tokio::time::timeout(TIMEOUT, self.call(call))
             .await
             .ok()?

@@ -1,5 +1,4 @@
-//! Asks leaders about work that is held because of a code mismatch. All calls need
-//! [`Feature::CodeMismatchHolds`](longhaul_types::Feature::CodeMismatchHolds).
+//! Asks leaders about work that is held because of a code mismatch.
 
 use std::time::Duration;
 

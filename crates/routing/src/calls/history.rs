@@ -5,7 +5,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_partition::CommittedHistory;
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_proto::storage::v1 as stored;
-use longhaul_types::{ExecutionId, Feature};
+use longhaul_types::ExecutionId;
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::Malformed;
@@ -37,14 +37,7 @@ impl PartitionClient {
         key: &InstanceKey,
         rewind: u32,
     ) -> Result<Option<CommittedHistory>, ReadError> {
-        let Some(history) = self.read_pages(key, Some(rewind)).await? else {
-            return Ok(None);
-        };
-        // A leader of an earlier release ignores the number, and returns the current history.
-        let rewinds = self.inspect(key).await?.and_then(|it| it.rewinds);
-        let record = rewinds.as_ref().and_then(|it| it.get(rewind));
-        let is_recorded = record.is_some_and(|it| it.execution == history.execution);
-        Ok(is_recorded.then_some(history))
+        self.read_pages(key, Some(rewind)).await
     }
 
     async fn read_pages(
@@ -67,9 +60,7 @@ impl PartitionClient {
     /// Tells the leader that the whole history of an instance was sent to the worker that has its turn. If that fails, the
     /// leader does not accept a failure of the orchestration from this turn, and offers it again.
     pub async fn note_history_sent(&self, key: &InstanceKey) {
-        if self.router.has(Feature::HistoryReceipts) {
-            drop(self.call(HistorySent(key.clone())).await);
-        }
+        drop(self.call(HistorySent(key.clone())).await);
     }
 }
 

@@ -9,7 +9,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_limiter::Need;
 use longhaul_proto::routing::v1::{self as wire, holders, response};
 use longhaul_proto::storage::v1 as stored;
-use longhaul_types::{Feature, HubId, NodeId};
+use longhaul_types::{HubId, NodeId};
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::values::{id, id_to_wire, key, key_to_wire, timestamp, timestamp_to_wire};
@@ -21,14 +21,12 @@ use crate::router::Router;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Router {
-    /// Returns up to `limit` holders of the limit for which work with a need waits. Returns `None` if a partition does not answer,
-    /// or may not know the call.
+    /// Returns up to `limit` holders of the limit for which work with a need waits. Returns `None` if a partition does not answer.
     pub async fn holders(
         &self,
         (hub, scope, need): (HubId, &Scope, Need),
         limit: usize,
     ) -> Option<Holders> {
-        self.require(Feature::PlaceHolders).ok()?;
         let call = ListHolders {
             hub,
             scope: scope.clone(),
@@ -38,9 +36,8 @@ impl Router {
         self.ask_for_holders(call, limit).await
     }
 
-    /// Returns the oldest `limit` work items that a stream has. Returns `None` if a partition does not answer, or may not know the call.
+    /// Returns the oldest `limit` work items that a stream has. Returns `None` if a partition does not answer.
     pub async fn leased_to(&self, stream: StreamAddress, limit: usize) -> Option<Holders> {
-        self.require(Feature::LeasedItems).ok()?;
         self.ask_for_holders(ListLeased { stream, limit }, limit)
             .await
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::history::retries::LastError;
 use longhaul_proto::routing::v1::{self as wire, request, response};
-use longhaul_types::{Feature, HashRange};
+use longhaul_types::HashRange;
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::Malformed;
@@ -14,13 +14,9 @@ use crate::errors::Failure;
 use crate::router::Router;
 
 impl Router {
-    /// Returns the most recent error of each instance that is retrying a step, as far as their partitions answer. Returns none
-    /// without [`Feature::LastErrors`].
+    /// Returns the most recent error of each instance that is retrying a step, as far as their partitions answer.
     pub async fn last_errors(&self, keys: &[InstanceKey]) -> BTreeMap<InstanceKey, LastError> {
-        match self.has(Feature::LastErrors) {
-            true => self.ask_about(keys, ReadLastErrors).await,
-            false => BTreeMap::new(),
-        }
+        self.ask_about(keys, ReadLastErrors).await
     }
 }
 

@@ -8,12 +8,12 @@ use longhaul_types::HubId;
 
 use super::{Call, Leader, Request, Response, variant};
 use crate::codec::Malformed;
-use crate::codec::values::{shared, text_to_wire, timestamp, timestamp_to_wire};
+use crate::codec::values::{required, shared, text_to_wire, timestamp, timestamp_to_wire};
 use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 
 impl PartitionClient {
-    /// As [`longhaul_partition::Partition::count_open`]. It needs [`Feature::OpenVersions`](longhaul_types::Feature::OpenVersions).
+    /// As [`longhaul_partition::Partition::count_open`].
     ///
     /// # Errors
     /// [`ReadError`].
@@ -73,7 +73,7 @@ impl Call for CountOpen {
             groups: groups.collect(),
             is_unindexed: open.is_unindexed,
             is_cut: open.is_cut,
-            activities: encode_activities(&open.activities),
+            activities: Some(encode_activities(&open.activities)),
         })
     }
 
@@ -91,12 +91,12 @@ impl Call for CountOpen {
             groups: groups.collect::<Result<_, Malformed>>()?,
             is_unindexed: open.is_unindexed,
             is_cut: open.is_cut,
-            activities: decode_activities(open.activities)?,
+            activities: decode_activities(required(open.activities, "activities")?)?,
         })
     }
 }
 
-fn encode_activities(activities: &OpenActivities) -> Option<response::OpenActivities> {
+fn encode_activities(activities: &OpenActivities) -> response::OpenActivities {
     let (counts, gap) = (activities.counts.iter(), activities.gap);
     let groups = counts.map(|((name, version), count)| response::OpenGroup {
         name: text_to_wire(name),
@@ -104,22 +104,19 @@ fn encode_activities(activities: &OpenActivities) -> Option<response::OpenActivi
         count: *count,
         oldest: None,
     });
-    (gap != Some(ActivityGap::EarlierRelease)).then(|| response::OpenActivities {
+    response::OpenActivities {
         groups: groups.collect(),
         is_unindexed: gap == Some(ActivityGap::Unindexed),
         is_cut: gap == Some(ActivityGap::Cut),
-    })
+    }
 }
 
-fn decode_activities(
-    activities: Option<response::OpenActivities>,
-) -> Result<OpenActivities, Malformed> {
-    let gap = match &activities {
-        None => Some(ActivityGap::EarlierRelease),
-        Some(it) if it.is_unindexed => Some(ActivityGap::Unindexed),
-        Some(it) => it.is_cut.then_some(ActivityGap::Cut),
+fn decode_activities(activities: response::OpenActivities) -> Result<OpenActivities, Malformed> {
+    let gap = match activities.is_unindexed {
+        true => Some(ActivityGap::Unindexed),
+        false => activities.is_cut.then_some(ActivityGap::Cut),
     };
-    let counts = activities.into_iter().flat_map(|it| it.groups).map(|it| {
+    let counts = activities.groups.into_iter().map(|it| {
         let version = it.version.map(|it| shared(&it, "version")).transpose()?;
         Ok(((shared(&it.name, "name")?, version), it.count))
     });
@@ -167,9 +164,7 @@ mod tests {
 
     #[test]
     fn a_reply_without_activities_is_not_taken_for_zero_activities() {
-        let of_0_4 = Response::OpenInstances(response::OpenInstances::default());
-        let open = CountOpen::decode_reply(of_0_4.clone()).expect("valid");
-        assert_eq!(open.activities.gap, Some(ActivityGap::EarlierRelease));
-        assert_eq!(CountOpen::encode_reply(open), of_0_4);
+        let reply = Response::OpenInstances(response::OpenInstances::default());
+        assert!(CountOpen::decode_reply(reply).is_err());
     }
 }

@@ -10,8 +10,7 @@ use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 
 impl PartitionClient {
-    /// Offers the parked work items of an instance or entity now, and returns their number. It needs
-    /// [`Feature::RetryNow`](longhaul_types::Feature::RetryNow).
+    /// Offers the parked work items of an instance or entity now, and returns their number.
     ///
     /// # Errors
     /// [`ReadError`].

@@ -32,9 +32,7 @@ impl PartitionClient {
             return Ok(partition.propose(command).await?);
         }
         let command = idempotency::with_request_id(command, &*self.router.0.randomness);
-        Ok(self
-            .call(Propose(self.router.for_all_nodes(command)))
-            .await?)
+        Ok(self.call(Propose(command)).await?)
     }
 }
 

@@ -2,9 +2,9 @@
 
 use longhaul_engine::InstanceView;
 use longhaul_engine::query::{EndedFilter, InstanceFilter, TimePosition};
-use longhaul_engine::search::{Condition, Direction, InstanceSearch, Order, SearchPage};
+use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
 use longhaul_proto::routing::v1::{request, response};
-use longhaul_types::{Feature, HubId};
+use longhaul_types::HubId;
 
 use super::{Call, Leader, Request, Response, pages, variant};
 use crate::codec::values::{
@@ -55,7 +55,7 @@ impl PartitionClient {
     /// Reads one page of the partition's instances at its leader.
     ///
     /// # Errors
-    /// [`ReadError`]. It is unavailable, too, for a condition that only the partition can test while a node runs release 0.2.
+    /// [`ReadError`].
     pub async fn search(
         &self,
         search: InstanceSearch,
@@ -63,31 +63,13 @@ impl PartitionClient {
         beyond: Option<TimePosition>,
         limit: usize,
     ) -> Result<SearchPage, ReadError> {
-        let mut sent = search.clone();
-        if !search.conditions.is_empty()
-            && let Err(refusal) = self.router.require(Feature::SearchConditions)
-        {
-            if search.conditions.iter().any(Condition::needs_partition) {
-                let advice = "until then, leave out the term `input`";
-                return Err(ReadError::Unavailable(
-                    format!("{refusal}; {advice}").into(),
-                ));
-            }
-            sent.conditions.clear();
-        }
-        if !search.attention.terms.is_empty() {
-            self.need_flags()?;
-        }
         let call = Search {
-            search: sent,
+            search,
             direction,
             beyond,
             limit,
         };
-        let mut page = self.call(call).await?;
-        // During an upgrade, the leader may be an older node that ignores conditions that it does not know.
-        page.found.retain(|view| search.admits_found(view));
-        Ok(page)
+        Ok(self.call(call).await?)
     }
 }
 

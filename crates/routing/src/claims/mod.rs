@@ -43,9 +43,8 @@ impl ClaimEndpoint {
     /// Must be called once per node, within a tokio runtime.
     pub(crate) fn start(partitions: &Partitions, encoder: Arc<dyn Encoder>) -> Self {
         let transport = Arc::new(RpcTransport::new(encoder));
-        let first_map = partitions.map().with_only(0);
         Self {
-            claims: Claims::start(partitions.worker_streams(), first_map, transport.clone()),
+            claims: Claims::start(partitions.worker_streams(), transport.clone()),
             transport,
         }
     }

@@ -11,7 +11,7 @@ use longhaul_dispatch::claims::{
     Ask, Claim, ClaimTransport, Given, Leased, LeasesRequest, LinkId, NoResponse, Notice, Sent,
 };
 use longhaul_peer::{RpcCaller, RpcCallerId, RpcChannel, RpcEndpoint, WeakRpcEndpoint};
-use longhaul_types::{Feature, FeatureLevel, HubId, NodeId, Release};
+use longhaul_types::{HubId, NodeId};
 use parking_lot::Mutex;
 
 use super::Encoder;
@@ -129,18 +129,5 @@ impl ClaimTransport for RpcTransport {
 
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String> {
         self.encoder.encode(claimed)
-    }
-
-    fn all_nodes_have(&self, feature: Feature) -> bool {
-        // The transport does not see the catalog, so only the links count.
-        let has = |rpc: RpcEndpoint| {
-            feature.is_available(FeatureLevel::default(), || rpc.common_version())
-        };
-        self.rpc().is_some_and(has)
-    }
-
-    fn has_older_nodes(&self) -> bool {
-        self.rpc()
-            .is_some_and(|rpc| rpc.common_version() < Release::V0_4.protocol())
     }
 }

@@ -12,11 +12,11 @@ use super::values::{
     id, id_to_wire, key, key_to_wire, shared, text, text_to_wire, timestamp, timestamp_to_wire,
 };
 
-/// Nodes of release 0.3 refuse a term with a later reason.
-const LAST_REASON_OF_0_3: Reason = Reason::NoWorker;
+/// The last reason in `any_of`. A term has three lists, and a node rejects an unknown reason unless it is in the last one.
+const LAST_OF_FIRST_LIST: Reason = Reason::NoWorker;
 
-/// The same for release 0.4.
-const LAST_REASON_OF_0_4: Reason = Reason::Deadlocked;
+/// The last reason in `any_of_later`.
+const LAST_OF_SECOND_LIST: Reason = Reason::Deadlocked;
 
 fn reason(number: u32) -> Result<Reason, Malformed> {
     Reason::ALL
@@ -49,10 +49,10 @@ pub(crate) fn term_to_wire(term: &Term) -> wire::AttentionTerm {
         name: name.as_deref().map(text_to_wire),
     });
     let (any_of, later): (_, Vec<_>) =
-        listed.partition(|it| it.reason <= LAST_REASON_OF_0_3 as u32);
+        listed.partition(|it| it.reason <= LAST_OF_FIRST_LIST as u32);
     let (any_of_later, any_of_latest) = later
         .into_iter()
-        .partition(|it| it.reason <= LAST_REASON_OF_0_4 as u32);
+        .partition(|it| it.reason <= LAST_OF_SECOND_LIST as u32);
     wire::AttentionTerm {
         any_of,
         any_of_later,
@@ -129,16 +129,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_of_an_earlier_release_sees_only_the_reasons_that_it_knows() {
+    fn each_reason_stays_in_its_list() {
         let sent = Term {
             any_of: Reason::ALL.map(|it| (it, None)).into(),
             is_negated: false,
         };
         let message = term_to_wire(&sent);
-        let seen = Vec::from_iter(message.any_of.iter().map(|it| it.reason));
-        assert_eq!(seen, [0, 1, 2, 3, 4, 5, 6]);
-        let seen_by_0_4 = Vec::from_iter(message.any_of_later.iter().map(|it| it.reason));
-        assert_eq!(seen_by_0_4, [7]);
+        let first = Vec::from_iter(message.any_of.iter().map(|it| it.reason));
+        assert_eq!(first, [0, 1, 2, 3, 4, 5, 6]);
+        let second = Vec::from_iter(message.any_of_later.iter().map(|it| it.reason));
+        assert_eq!(second, [7]);
         assert_eq!(term(&message), Ok(sent));
     }
 }

@@ -197,7 +197,7 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
             let grants = grants.into_iter().map(|it| Grant {
                 lane: it.lane,
                 tenant: it.tenant.into(),
-                tokens: it.tokens.max(1),
+                tokens: it.tokens,
                 passes: it.passes,
             });
             let vacancies = vacancies.into_iter().map(|it| {
@@ -298,10 +298,6 @@ mod tests {
             })),
             crowded: vec!["orders".into()],
         };
-        // The only flag that release 0.3 reads.
-        let demands = report_to_wire(HubId(7), &sent).demands;
-        let take_leftovers = Vec::from_iter(demands.iter().map(|it| it.takes_leftovers));
-        assert_eq!(take_leftovers, [true, false, false, false]);
         assert_eq!(
             report(report_to_wire(HubId(7), &sent)),
             Ok((HubId(7), sent))
@@ -327,17 +323,5 @@ mod tests {
         ] {
             assert_eq!(answer(answer_to_wire(sent.clone())), Ok(sent));
         }
-    }
-
-    #[test]
-    fn a_permit_of_an_earlier_release_has_one_token() {
-        let permits = wire::Permits {
-            grants: vec![permits::Grant::default()],
-            ..wire::Permits::default()
-        };
-        let Ok(Answer::Permits { grants, .. }) = answer(Response::Permits(permits)) else {
-            panic!("it has permits");
-        };
-        assert_eq!((grants[0].tokens, grants[0].passes), (1, false));
     }
 }

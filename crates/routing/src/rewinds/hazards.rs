@@ -74,8 +74,7 @@ impl Router {
     ) -> Result<Option<Hazard>, ReadError> {
         let (hub, mut above, mut own) = (view.key.hub, None, None);
         if view.status == Status::Failed && options.from.is_none() {
-            let level = self.partitions().allowed_level();
-            let ignored = Compensation::ignored_by(&preview.subject, &preview.plan, level);
+            let ignored = Compensation::ignored_by(&preview.subject, &preview.plan);
             own = ignored.map(|it| Hazard::Compensated(view.key.id.clone(), it));
             above = self.hazard_above(view).await?;
         }
@@ -114,7 +113,6 @@ impl Router {
 
     /// Follows the failure of an instance up through the ancestors that have failed too, and returns the topmost hazard.
     async fn hazard_above(&self, mut child: InstanceView) -> Result<Option<Hazard>, ReadError> {
-        let level = self.partitions().allowed_level();
         let mut topmost = None;
         for _ in 0..ANCESTORS_MAX {
             let Some(id) = child.parent.clone() else {
@@ -125,7 +123,7 @@ impl Router {
             let Some((view, parent)) = found.filter(|(it, _)| child.may_be_child_of(it)) else {
                 break;
             };
-            let Some(call) = rewind::parent_call(&parent, &child.key.id, level) else {
+            let Some(call) = rewind::parent_call(&parent, &child.key.id) else {
                 break;
             };
             match call.state {
@@ -135,13 +133,13 @@ impl Router {
                 ParentCallState::Unhandled | ParentCallState::Handled
                     if parent.status == Status::Failed =>
                 {
-                    let found = Compensation::for_child(&parent, level);
+                    let found = Compensation::for_child(&parent);
                     if let Some(found) = found {
                         topmost = Some(Hazard::CompensatedAbove(id, found));
                     } else if call.state == ParentCallState::Handled
                         && let Some(Advice::FromCall {
                             is_cause: false, ..
-                        }) = rewind::advise(&parent, level)
+                        }) = rewind::advise(&parent)
                     {
                         topmost = Some(Hazard::Parent(Parent {
                             instance: id,

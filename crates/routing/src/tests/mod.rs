@@ -2,6 +2,5 @@
 
 mod calls;
 mod leaders;
-mod older_nodes;
 mod removed_events;
 mod rewinds;

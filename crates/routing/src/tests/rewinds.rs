@@ -123,8 +123,7 @@ impl<'a> Family<'a> {
                 preview.await.expect("readable")?.accept(options)?
             }
         };
-        let command = self.router.rewind_command(&key, execution, None, checked);
-        command.await.expect("readable")
+        Ok(checked.into_command(key, execution, None))
     }
 }
 
@@ -176,34 +175,37 @@ fn reopen() -> RewindOptions {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_new_options_are_refused_until_the_upgrade_is_finished() {
+async fn dropping_only_the_kept_events_is_refused_until_the_upgrade_is_finished() {
     let cluster = Cluster::start_before_upgrade().await;
     let router = cluster.router(BYSTANDER);
-    router.partitions().allow_level(FeatureLevel::V0_4);
     let family = Family::start(router).await;
-    let from = |call, drop_events| FromStep {
-        call: std::num::NonZeroU32::new(call),
-        drop_events,
+    let options = RewindOptions {
+        drop_kept_events: true,
+        ..RewindOptions::default()
+    };
+    let refusal = RewindRefusal::NeedsUpgrade(NeedsUpgrade(Feature::AcknowledgedEvents));
+    let parent = key(PARENT);
+    let preview = router.preview_rewind(
+        &parent,
+        (&options, Compensations::Possible),
+        Timestamp::EPOCH,
+    );
+    assert_eq!(
+        preview.await.expect("readable").err().as_ref(),
+        Some(&refusal)
+    );
+    assert_eq!(
+        family.command(PARENT, options.clone()).await.err(),
+        Some(refusal)
+    );
+    let from = FromStep {
+        drop_events: true,
         ..FromStep::first("Ship")
     };
-    let refusal = RewindRefusal::NeedsUpgrade(NeedsUpgrade(Feature::RewindOptions));
-    for options in [reopen(), from(1, false).into(), from(0, true).into()] {
-        let preview = router
-            .preview_rewind(
-                &key(PARENT),
-                (&options, Compensations::Possible),
-                Timestamp::EPOCH,
-            )
-            .await;
-        assert_eq!(preview.expect("readable").err().as_ref(), Some(&refusal));
-        assert_eq!(
-            family.command(PARENT, options).await.err().as_ref(),
-            Some(&refusal)
-        );
-    }
-    assert!(family.command(PARENT, from(0, false).into()).await.is_ok());
-    router.partitions().allow_level(FeatureLevel::CURRENT);
+    assert!(family.command(PARENT, from.into()).await.is_ok());
     assert!(family.command(PARENT, reopen()).await.is_ok());
+    router.partitions().allow_level(FeatureLevel::CURRENT);
+    assert!(family.command(PARENT, options).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -479,8 +481,7 @@ async fn only_the_execution_that_was_checked_is_rewound() {
         let (key, execution) = (key(PARENT), ExecutionId::new(execution));
         let checked = router.check_rewind(&key, &execution, RewindOptions::default());
         let checked = checked.await.expect("readable").expect("it is safe");
-        let command = router.rewind_command(&key, execution, None, checked).await;
-        command.expect("readable").expect("it is safe")
+        checked.into_command(key, execution, None)
     };
     let changed = Some(Reply::NotRewound(Obstacle::ExecutionChanged));
 

@@ -21,7 +21,7 @@ impl<T: StagedRows> StagedRows for ChunkedStaging<T> {
             chunked::split(
                 &Bytes::copy_from_slice(value),
                 None,
-                self.chunking.bytes_min(),
+                self.chunking.bytes_min,
             )
         });
         let Some(split) = split.flatten() else {

@@ -1,5 +1,7 @@
 //! Tests that chunks are invisible to callers, written once, and deleted with their instance.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use longhaul_engine::{Instance, Status};
 use longhaul_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
@@ -22,7 +24,6 @@ impl Alteration for CountWrites {
 }
 
 struct Fixture {
-    chunking: Chunking,
     stored: Arc<dyn Rows>,
     rows: Arc<dyn Rows>,
     written: Arc<AtomicUsize>,
@@ -30,15 +31,16 @@ struct Fixture {
 
 impl Fixture {
     fn new(chunk_bytes_min: usize) -> Self {
-        let (chunking, written) = (Chunking::disabled(), Arc::default());
-        chunking.enable(chunk_bytes_min);
+        let written = Arc::default();
+        let chunking = Chunking {
+            bytes_min: chunk_bytes_min,
+        };
         let stored: Arc<dyn Rows> = Altered::new(
             MemStore::new().rows(PartitionId(0)),
             CountWrites(Arc::clone(&written)),
         );
         Self {
             rows: chunking.wrap(stored.clone()),
-            chunking,
             stored,
             written,
         }
@@ -155,14 +157,14 @@ fn an_outline_needs_no_chunk_and_a_missing_chunk_is_a_fault() {
 }
 
 #[test]
-fn records_stay_whole_until_chunking_is_enabled() {
-    let fixture = Fixture::new(usize::MAX);
+fn a_whole_record_is_divided_when_it_is_written_again() {
+    let mut fixture = Fixture::new(usize::MAX);
     fixture.put(&running());
     assert_eq!(
         fixture.stored_rows(),
         [(key("a").into(), encode(&running()))]
     );
-    fixture.chunking.enable(2_048);
+    fixture.rows = Chunking { bytes_min: 2_048 }.wrap(fixture.stored.clone());
     fixture.put(&running());
     assert_eq!(fixture.stored_rows().len(), 2);
 }

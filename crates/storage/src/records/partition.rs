@@ -8,9 +8,7 @@ use longhaul_engine::requests::{Purged, RecentRequests, RequestId};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;
 use longhaul_proto::storage::v1::{self as wire, partition_state as w};
-use longhaul_types::{
-    Feature, FeatureLevel, HubId, PartitionCount, PartitionId, PartitionMap, Release, Timestamp,
-};
+use longhaul_types::{FeatureLevel, HubId, PartitionCount, PartitionId, PartitionMap, Timestamp};
 
 use super::values::{out_of_range, partition_id, required, timestamp, timestamp_to_wire};
 use super::{Corrupt, InstanceCounts, backup_state, envelope, instance_counts};
@@ -52,7 +50,7 @@ pub fn put_partition_row(row: &PartitionRow, out: &mut impl BufMut) {
         indexes_version: row.indexes_version,
         instance_counts: row.instance_counts.as_ref().map(instance_counts::to_wire),
     };
-    if level.has(Feature::DataFormat3) {
+    if level >= FeatureLevel::V0_3 {
         envelope::put_since_0_3(&row, out);
     } else {
         envelope::put(&row, out);
@@ -185,13 +183,15 @@ pub fn map(
 }
 
 /// Levels are numbered from 0, which is that of release 0.2. Each later protocol version has the next number.
+const PROTOCOL_OF_LEVEL_0: u32 = 5;
+
 pub(super) fn level_to_wire(level: FeatureLevel) -> i32 {
-    let number = level.protocol().saturating_sub(Release::V0_2.protocol());
+    let number = level.protocol().saturating_sub(PROTOCOL_OF_LEVEL_0);
     number.cast_signed()
 }
 
 pub(super) fn level(number: i32) -> Result<FeatureLevel, Corrupt> {
-    let level = FeatureLevel::of_protocol(Release::V0_2.protocol().saturating_add_signed(number));
+    let level = FeatureLevel::of_protocol(PROTOCOL_OF_LEVEL_0.saturating_add_signed(number));
     if level_to_wire(level) != number {
         return Err(out_of_range("feature level", number));
     }

@@ -7,7 +7,7 @@ use longhaul_engine::instance::{Handover, ResultKey, Withdrawn};
 use longhaul_engine::rewind::{FromStep, RewindOptions};
 use longhaul_engine::{Command, InstanceKey};
 use longhaul_proto::storage::v1 as wire;
-use longhaul_types::{ExecutionId, Feature};
+use longhaul_types::ExecutionId;
 use wire::command as c;
 use wire::command::Command as Body;
 use wire::handover::withdrawn::Awaits;
@@ -15,7 +15,15 @@ use wire::handover::withdrawn::Awaits;
 use super::Corrupt;
 use super::values::{execution, execution_to_wire, key, key_to_wire, text, text_to_wire};
 
-/// Encodes a [`Command::RewindWith`], in the form that earlier releases know if its options allow that.
+/// Returns the options that the shorter form stands for.
+fn only_step(name: String) -> RewindOptions {
+    RewindOptions {
+        from: Some(FromStep::first(name)),
+        ..RewindOptions::default()
+    }
+}
+
+/// Encodes a [`Command::RewindWith`], in a shorter form if its only option is the name of a step.
 pub(super) fn command_to_wire(
     key: &InstanceKey,
     execution: &ExecutionId,
@@ -24,14 +32,12 @@ pub(super) fn command_to_wire(
 ) -> Body {
     let (key, execution_id) = (Some(key_to_wire(key)), execution_to_wire(execution));
     match &options.from {
-        Some(from) if options.feature() == Some(Feature::RewindFromStep) => {
-            Body::RewindFrom(c::RewindFrom {
-                key,
-                execution_id,
-                reason,
-                step: from.name.clone(),
-            })
-        }
+        Some(from) if *options == only_step(from.name.clone()) => Body::RewindFrom(c::RewindFrom {
+            key,
+            execution_id,
+            reason,
+            step: from.name.clone(),
+        }),
         from => Body::RewindWith(c::RewindWith {
             key,
             execution_id,

@@ -47,11 +47,6 @@ impl<'a> BlobFiles<'a> {
         Self { database, family }
     }
 
-    /// Makes later flushes and compactions write blob files. Returns false if it must be retried, for example on a full disk.
-    pub(super) fn enable(&self) -> bool {
-        self.set_options(&[("enable_blob_files", "true")])
-    }
-
     /// Returns their size, including garbage.
     pub(super) fn bytes(&self) -> u64 {
         self.property("rocksdb.live-blob-file-size")
@@ -216,7 +211,7 @@ mod tests {
     use std::ops::Range;
     use std::path::Path;
 
-    use longhaul_types::{FeatureLevel, PartitionId};
+    use longhaul_types::PartitionId;
     use xxhash_rust::xxh3::xxh3_64;
 
     use super::*;
@@ -321,7 +316,6 @@ mod tests {
     /// `large` values.
     fn after_flushes(dir: &Path, rounds: u16, large: u8) -> RocksStore {
         let config = Config {
-            level: FeatureLevel::V0_5,
             automatic_blob_gc: true,
             ..Config::default()
         };
@@ -367,14 +361,11 @@ mod tests {
     }
 
     #[test]
-    fn there_are_no_blob_files_until_the_format_allows_them() {
+    fn large_values_go_into_blob_files_from_the_start() {
         let dir = tempfile::tempdir().unwrap();
         let store = RocksStore::open(dir.path(), &Config::default()).unwrap();
-        for (level, files) in [(FeatureLevel::V0_4, 0), (FeatureLevel::V0_5, 1)] {
-            store.allow_level(level);
-            flush(&store, 0..1, 0..0);
-            assert_eq!(numbers(&store).len(), files);
-        }
+        flush(&store, 0..1, 0..0);
+        assert_eq!(numbers(&store).len(), 1);
     }
 
     #[test]

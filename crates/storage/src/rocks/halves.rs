@@ -39,7 +39,7 @@ impl Halves for RocksHalves {
     fn rows(&self) -> [Arc<dyn Rows>; 2] {
         self.halves.map(|copy| {
             let rows = RocksRows::new(Arc::clone(&self.database), copy);
-            self.database.chunking.wrap(Arc::new(rows))
+            super::CHUNKING.wrap(Arc::new(rows))
         })
     }
 

@@ -1,6 +1,5 @@
 //! Options of RocksDB, chosen for little memory, few threads, and no background work while idle.
 
-use longhaul_types::Feature;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, LogLevel, Options,
     WriteBufferManager,
@@ -53,11 +52,6 @@ impl Tuning {
                 false,
             ),
         }
-    }
-
-    /// Returns whether partitions use blob files from the start. Release 0.4 can read them, but would never erase their content.
-    pub(super) fn writes_blob_files(&self) -> bool {
-        self.config.level.has(Feature::SeparatePayloads)
     }
 
     pub(super) fn has_automatic_blob_gc(&self) -> bool {
@@ -115,7 +109,7 @@ impl Tuning {
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_max_bytes_for_level_base(base_level_bytes);
         options.set_target_file_size_base(file_bytes);
-        options.set_enable_blob_files(self.writes_blob_files());
+        options.set_enable_blob_files(true);
         options.set_min_blob_size(BLOB_BYTES_MIN as u64);
         options.set_blob_compression_type(DBCompressionType::Zstd);
         options.set_blob_cache(&self.blocks);

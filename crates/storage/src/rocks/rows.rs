@@ -1,14 +1,12 @@
 //! Rows of one partition replica: one column family.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use rocksdb::{BoundColumnFamily, ReadOptions, ReadTier, WriteBatch, WriteOptions};
 
 use super::blob_files::BlobFiles;
-use super::options::BLOB_BYTES_MIN;
 use super::view::RocksView;
 use super::{Database, Incarnation};
 use crate::fault::fault;
@@ -24,13 +22,11 @@ const OPERATION_BYTES: usize = 16;
 pub struct RocksRows {
     pub(super) database: Arc<Database>,
     pub(super) family: String,
-    writes_blob_files: AtomicBool,
 }
 
 impl RocksRows {
     pub(super) fn new(database: Arc<Database>, copy: Incarnation) -> Self {
         Self {
-            writes_blob_files: database.tuning.writes_blob_files().into(),
             database,
             family: copy.name(),
         }
@@ -40,21 +36,6 @@ impl RocksRows {
         let rows = Self::new(database, copy);
         rows.family()?;
         Ok(rows)
-    }
-
-    /// Enables blob files if the format was raised after the database was opened. Changing an option rewrites the options of all
-    /// column families, so this waits for the first value that needs them.
-    fn enable_blob_files_for(&self, batch: &RowBatch) -> Result<(), TableFault> {
-        let is_blob =
-            |it| matches!(it, Operation::Put { value, .. } if value.len() >= BLOB_BYTES_MIN);
-        if !self.writes_blob_files.load(Ordering::Relaxed)
-            && self.database.chunking.is_enabled()
-            && batch.operations().any(is_blob)
-        {
-            let is_enabled = BlobFiles::of(&self.database, self.family()?).enable();
-            self.writes_blob_files.store(is_enabled, Ordering::Relaxed);
-        }
-        Ok(())
     }
 
     /// Looks up the column family. This happens on every call and takes about 50 ns, because a handle cannot be stored
@@ -120,7 +101,6 @@ impl Rows for RocksRows {
     }
 
     fn write(&self, batch: RowBatch) -> Result<(), TableFault> {
-        self.enable_blob_files_for(&batch)?;
         let family = self.family()?;
         let mut unlogged = WriteOptions::new();
         unlogged.disable_wal(true);

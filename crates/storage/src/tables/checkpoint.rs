@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use longhaul_engine::tables::TableFault;
-use longhaul_types::Feature;
 use longhaul_waiting::Report;
 
 use super::cache::{FrozenRecord, WrittenRecord};
@@ -187,14 +186,14 @@ impl Checkpoint {
             rows: self.index_slice,
             uncopied_rows: self.changes.noted_keys(),
         };
-        let has_index = self.row.state.level.has(Feature::WaitingIndex);
+        let has_index = self.row.state.level >= Indexer::LEVEL_MIN;
         let report = has_index.then(|| {
             let changes = waiting::changes(&self.records, &self.lists);
             self.indexer
                 .update(&*self.rows, (changes, slice), &mut batch)
         });
         let report = report.transpose()?;
-        if self.row.state.level.has(Feature::SearchIndex) {
+        if self.row.state.level >= SearchIndex::LEVEL_MIN {
             self.search_index
                 .update(&*self.rows, &self.records, slice, &mut batch)?;
         }

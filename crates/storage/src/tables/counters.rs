@@ -1,7 +1,7 @@
 //! Counts the instances by task hub and status, so that a count reads no records.
 //!
 //! The counters change together with the records, whether these are in memory or in rows. Each checkpoint writes the
-//! counters as of its log entry into the partition's row. An earlier release drops them from that row, and then they are
+//! counters as of its log entry into the partition's row. If that row lacks them, as old ones do, they are
 //! computed from the index when the tables are opened.
 
 use std::collections::BTreeMap;
@@ -66,7 +66,7 @@ impl Counters {
 
     /// Returns the name under which a record in memory is counted as running.
     pub(super) fn name_at(&self, place: Place, residents: &mut Residents) -> Option<Arc<str>> {
-        if residents.status(place)?.is_terminal() || !self.names.covers(residents.key(place)) {
+        if residents.status(place)?.is_terminal() || !self.names.is_counting() {
             return None;
         }
         Some(residents.get(place)?.as_instance()?.name.clone())
@@ -78,7 +78,7 @@ impl Counters {
         if let Some((place, before, name)) = self.changing.take() {
             let key = residents.key(place);
             self.replace(key.hub, Some(before), residents.status(place));
-            let after = self.names.name_of(key, residents.decoded(place));
+            let after = self.names.name_of(residents.decoded(place));
             self.names.replace(key.hub, name, after);
         }
     }

@@ -1,13 +1,10 @@
 //! Counts the instances that have not ended by task hub and name, in memory only.
 //!
-//! The counts begin with those in the index of waiting work, and follow all changes from then on. Without an index, a new leader reads
-//! all active instances in the order of their keys. Each instance is then counted when this walk passes it, and changes are followed
-//! for the keys that it has passed.
+//! The counts begin with those in the index of waiting work, and follow all changes from then on.
 
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::HubId;
 use longhaul_waiting::{ClassId, ClassKind};
@@ -24,7 +21,7 @@ const NAMES_MAX: usize = 1_000;
 pub struct Running {
     /// Their task hub.
     pub hub: HubId,
-    /// Their name; `None` for instances that a new leader has not read yet, and for names beyond the first 1,000.
+    /// Their name; `None` while the index of waiting work is being built, and for names beyond the first 1,000.
     pub name: Option<Arc<str>>,
     /// Their number.
     pub count: u64,
@@ -33,17 +30,9 @@ pub struct Running {
 /// The number of instances that have not ended, by task hub and name.
 #[derive(Default)]
 pub(super) struct RunningNames {
-    walked: Walked,
+    /// Whether the counts were taken from the index. Nothing is counted before that.
+    is_counting: bool,
     hubs: HashMap<HubId, Names>,
-}
-
-/// The keys whose instances are counted.
-#[derive(Default)]
-enum Walked {
-    #[default]
-    Nothing,
-    Through(InstanceKey),
-    All,
 }
 
 #[derive(Default)]
@@ -56,18 +45,13 @@ struct Names {
 
 impl RunningNames {
     /// Returns the name under which a record is counted; `None` if it is not counted.
-    pub(super) fn name_of(&self, key: &InstanceKey, record: Option<&Record>) -> Option<Arc<str>> {
+    pub(super) fn name_of(&self, record: Option<&Record>) -> Option<Arc<str>> {
         let instance = record?.as_instance()?;
-        (!instance.status.is_terminal() && self.covers(key)).then(|| instance.name.clone())
+        (!instance.status.is_terminal() && self.is_counting).then(|| instance.name.clone())
     }
 
-    /// Returns whether the walk has passed a key.
-    pub(super) fn covers(&self, key: &InstanceKey) -> bool {
-        match &self.walked {
-            Walked::Nothing => false,
-            Walked::Through(last) => key <= last,
-            Walked::All => true,
-        }
+    pub(super) fn is_counting(&self) -> bool {
+        self.is_counting
     }
 
     /// Counts an instance under another name than before. Both are results of [`RunningNames::name_of`].
@@ -148,13 +132,13 @@ impl PartitionTables {
     /// [`TableFault`] if the store is broken.
     pub fn count_running_by_index(&mut self) -> Result<(), TableFault> {
         let is_complete = self.indexer.state().is_some_and(|it| it.is_complete);
-        if !is_complete || matches!(self.counters.names.walked, Walked::All) {
+        if !is_complete || self.counters.names.is_counting {
             return Ok(());
         }
         self.counters.end_change(&self.residents);
         let view = self.rows.view()?;
         let mut names = RunningNames {
-            walked: Walked::All,
+            is_counting: true,
             hubs: HashMap::default(),
         };
         for (class, rows) in classes(&*view, ClassId::FIRST, usize::MAX)? {
@@ -168,45 +152,10 @@ impl PartitionTables {
         }
         for place in self.residents.unwritten().to_vec() {
             let (key, record) = self.residents.change(place);
-            let before = names.name_of(key, read_record(&*view, key)?.as_ref());
-            names.replace(key.hub, before, names.name_of(key, record));
+            let before = names.name_of(read_record(&*view, key)?.as_ref());
+            names.replace(key.hub, before, names.name_of(record));
         }
         self.counters.names = names;
-        Ok(())
-    }
-
-    /// Counts the instances of a page of active keys that follows `after`, if the page continues the walk. Its caller has just
-    /// read the same records.
-    ///
-    /// # Errors
-    /// [`TableFault`] if a record cannot be read.
-    pub fn count_running(
-        &mut self,
-        after: Option<&InstanceKey>,
-        page: &[InstanceKey],
-        is_last: bool,
-    ) -> Result<(), TableFault> {
-        let names = &self.counters.names;
-        if matches!(names.walked, Walked::All) || after.is_some_and(|key| !names.covers(key)) {
-            return Ok(());
-        }
-        self.counters.end_change(&self.residents);
-        for key in page {
-            if self.counters.names.covers(key) {
-                continue;
-            }
-            let place = match key.id.is_entity() {
-                true => None,
-                false => self.locate(key)?,
-            };
-            let names = &mut self.counters.names;
-            names.walked = Walked::Through(key.clone());
-            let name = names.name_of(key, place.and_then(|place| self.residents.get(place)));
-            names.replace(key.hub, None, name);
-        }
-        if is_last {
-            self.counters.names.walked = Walked::All;
-        }
         Ok(())
     }
 }

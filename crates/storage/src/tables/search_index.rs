@@ -1,7 +1,7 @@
 //! Maintains the [search index](keys::search) of instances by name and tag.
 //!
 //! Entries do not include the status, so they are normally written once, and deleted with their instance. The index is derived
-//! data that each replica builds at its own pace. It requires [`Feature::SearchIndex`], because earlier releases would leave it stale.
+//! data that each replica builds at its own pace. It exists from [`SearchIndex::LEVEL_MIN`] on.
 //!
 //! To index existing instances, each checkpoint walks a slice of the index by creation. It walks backward, so that new instances
 //! cannot keep it from finishing. The row [`keys::search::STATE`] holds the key below which the walk continues, and is empty once the
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use longhaul_engine::{Instance, InstanceKey, TableFault};
-use longhaul_types::{Feature, FeatureLevel};
+use longhaul_types::FeatureLevel;
 
 use super::cache::FrozenRecord;
 use super::record::Record;
@@ -41,6 +41,10 @@ pub(crate) struct SearchIndex {
 }
 
 impl SearchIndex {
+    /// The level from which checkpoints maintain the index. Rows below it must have none: they can reach a node of the previous
+    /// release, which would leave the index stale until the level rises, and then trust it.
+    pub(super) const LEVEL_MIN: FeatureLevel = FeatureLevel::V0_5;
+
     /// Creates the progress from the value of the state row, if there is one.
     pub(crate) fn from_state(state: Option<Bytes>) -> Self {
         Self {
@@ -65,7 +69,7 @@ impl SearchIndex {
 
     /// Returns whether a checkpoint would have work to do even without changed records.
     pub(super) fn has_upkeep(&self, level: FeatureLevel) -> bool {
-        level.has(Feature::SearchIndex) && !self.is_complete()
+        level >= Self::LEVEL_MIN && !self.is_complete()
     }
 
     /// Adds the index changes for `records`, which must be sorted by key, and the next slice of the build to a checkpoint's batch.
@@ -165,8 +169,8 @@ pub(super) fn verify(view: &dyn RowsView, level: FeatureLevel) -> Result<(), Tab
     if stored.is_empty() {
         return Ok(());
     }
-    if !level.has(Feature::SearchIndex) {
-        return Err(fault(INDEX, "it exists before the feature is enabled"));
+    if level < SearchIndex::LEVEL_MIN {
+        return Err(fault(INDEX, "it exists below the level that maintains it"));
     }
     stored.remove(STATE);
     let index = SearchIndex::from_state(view.get(STATE)?);

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use longhaul_types::FeatureLevel;
 use tempfile::TempDir;
 
 use crate::config::Config;
@@ -84,11 +83,7 @@ fn new_dir() -> TempDir {
 }
 
 fn open(dir: &Path) -> RocksStore {
-    let config = Config {
-        level: FeatureLevel::CURRENT,
-        ..Config::default()
-    };
-    RocksStore::open(dir, &config).expect("opened")
+    RocksStore::open(dir, &Config::default()).expect("opened")
 }
 
 /// Copies the files of an open database that does not remove files. Tables are copied last, so that the copy has every

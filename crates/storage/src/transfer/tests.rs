@@ -34,13 +34,19 @@ fn source(values: &[Vec<u8>]) -> (MemStore, Vec<Row>) {
     (store, content)
 }
 
-fn stream(store: &MemStore) -> Vec<u8> {
+fn chunks(store: &MemStore) -> Vec<Bytes> {
     let rows = store.partition(PARTITION).expect("memory");
     let mut outgoing = Outgoing::open(&*rows).expect("memory").expect("written");
+    std::iter::from_fn(|| outgoing.next_chunk().expect("memory")).collect()
+}
+
+/// Returns the stream without its compression.
+fn stream(store: &MemStore) -> Vec<u8> {
     let mut stream = Vec::new();
-    while let Some(chunk) = outgoing.next_chunk().expect("memory") {
-        assert!(!chunk.is_empty() && chunk.len() <= CHUNK_BYTES);
-        stream.extend_from_slice(&chunk);
+    for chunk in chunks(store) {
+        let plain = zstd::bulk::decompress(&chunk, CHUNK_BYTES).expect("within the limit");
+        assert!(!plain.is_empty());
+        stream.extend_from_slice(&plain);
     }
     stream
 }
@@ -189,19 +195,11 @@ fn what_is_not_a_state_of_the_partition_is_refused() {
     refused(&made(&[(b"a", b"no row")]), PARTITION, "partition row");
 }
 
-fn chunks_at(level: FeatureLevel, store: &MemStore) -> Vec<Bytes> {
-    let rows = store.partition(PARTITION).unwrap();
-    let mut outgoing = Outgoing::open(&*rows).unwrap().unwrap().for_level(level);
-    std::iter::from_fn(|| outgoing.next_chunk().unwrap()).collect()
-}
-
 #[test]
-fn chunks_are_compressed_only_after_the_upgrade() {
+fn chunks_are_compressed_up_to_the_maximum_ratio() {
     let (store, content) = source(&[vec![7; 3 * CHUNK_BYTES + 5], b"short".to_vec()]);
     let plain = stream(&store);
-    assert_eq!(chunks_at(FeatureLevel::V0_4, &store).concat(), plain);
-
-    let chunks = chunks_at(FeatureLevel::V0_5, &store);
+    let chunks = chunks(&store);
     assert!(chunks.concat().len() < plain.len() / 100);
     assert!(chunks.concat().len() >= plain.len() / COMPRESSION_RATIO_MAX);
     let target = MemStore::new();
@@ -234,7 +232,7 @@ fn oversized_and_truncated_compressed_chunks_are_rejected() {
     let plain = stream(&store);
     let with_size = zstd::bulk::compress(&plain, ZSTD_LEVEL).unwrap();
     let without_size = zstd::stream::encode_all(&plain[..], ZSTD_LEVEL).unwrap();
-    let mut truncated = chunks_at(FeatureLevel::V0_5, &store)[0].to_vec();
+    let mut truncated = chunks(&store)[0].to_vec();
     truncated.pop();
     for chunk in [with_size, without_size, truncated] {
         let error = received(&chunk, PARTITION).unwrap_err();

@@ -15,24 +15,24 @@ fn append(node: &mut Node, entries: &[Entry]) -> u64 {
     node.wal.stats().bytes - before
 }
 
-/// Opens a log that allows compression, and reads every durable entry from disk.
+/// Opens a log that reads every durable entry from disk.
 fn open_uncached(files: &SimFiles) -> Node {
     let uncached = Config {
         cache_bytes: 0,
         ..config()
     };
-    let node = Node::open_with(files, uncached).expect("open");
-    node.wal.allow_compression();
-    node
+    Node::open_with(files, uncached).expect("open")
 }
 
 #[test]
-fn entries_are_compressed_only_once_that_is_allowed() {
+fn a_log_mixes_compressed_and_uncompressed_entries() {
     let files = SimFiles::new();
     let mut node = Node::open(&files).expect("open");
     let written = entries(0..2, 5000);
-    assert!(append(&mut node, &written[..1]) > 5000);
-    node.wal.allow_compression();
+    let acks = Acks::default();
+    node.group(A).append(written[..1].to_vec(), acks.next());
+    node.run();
+    assert!(node.wal.stats().bytes > 5000);
     assert_eq!(append(&mut node, &written[1..]), 512);
 
     let cached = node.group(A).read(..).expect("readable");

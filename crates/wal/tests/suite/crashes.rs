@@ -174,10 +174,6 @@ fn live(seed: u64, config: &Config) -> (SimFiles, Vec<Stats>) {
         }
         let mut node = open(&files, config)
             .unwrap_or_else(|error| panic!("seed {seed}, life {life}: refused: {error}"));
-        // Half of the seeds start to compress entries after the second restart.
-        if seed & 1 == 1 && life >= 2 {
-            node.wal.allow_compression();
-        }
         let found = possible.iter().rposition(|model| matching(model, &node));
         let Some(found) = found else {
             panic!("seed {seed}, life {life}: acknowledged operations are gone")

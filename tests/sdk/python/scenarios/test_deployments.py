@@ -15,7 +15,6 @@ from durabletask.internal import orchestrator_service_pb2 as pb
 from durabletask.worker import VersionFailureStrategy, VersioningOptions, VersionMatchStrategy
 from support.api import Api
 from support.hub import Hub, quick_reconnect
-from support.releases import released_builds, released_program
 from support.server import Node, Server, binary, three_nodes
 from support.waiting import eventually
 
@@ -180,42 +179,6 @@ def test_a_version_has_not_drained_while_its_activities_wait_on_disk(tmp_path: P
             node.kill()
 
 
-@pytest.mark.parametrize("build", released_builds("53d1c635"))
-def test_no_version_has_drained_while_a_leader_cannot_count_activities(build: Path, tmp_path: Path):
-    """Only 0.4 counts instances by version, but not activities."""
-    released = released_program(build, tmp_path)
-    nodes = [Node(tmp_path, f"node-{number + 1}", released if number else binary()) for number in range(3)]
-    try:
-        for node in nodes:
-            node.configure(nodes)
-            node.spawn()
-        for node in nodes:
-            node.wait_ready()
-        with closing(Hub(nodes[0].address)) as hub:
-            deploy_refunds(hub, "1.0")
-            deploy_refunds(hub, "2.0")
-            leave_receipts(nodes[0], hub, instances=12, each=2)
-            for _ in range(12):
-                hub.start("order", version="3.0")
-            eventually(lambda: [Api(nodes[0]).get("load", version=it)["pending"] for it in ("3.0", "4.0")] == [12, 0])
-            # The other nodes announce waiting work of any version.
-            assert (keda_reports(nodes[0], "3.0", 5), keda_reports(nodes[0], "4.0", 5)) == ([True], [False])
-            waited = nodes[0].cli("longhaul instance versions --version 2.0 --wait-drained --timeout 3s")
-            assert waited.returncode == 6 and "upgrade all nodes" in waited.stderr, waited.stderr
-            as_before = nodes[1].cli("longhaul instance versions --version 1.0 --wait-drained")
-            assert as_before.returncode == 0 and "counts only instances" in as_before.stderr, as_before.stderr
-
-            # The upgrade does not have to be finalized.
-            for node in nodes[1:]:
-                node.stop()
-                node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH="0.4")
-                node.start()
-            totals(nodes[1], {"1.0": (0, 24, "active"), "2.0": (0, 0, "drained"), "3.0": (12, 0, "no-worker")})
-    finally:
-        for node in nodes:
-            node.kill()
-
-
 def test_the_load_of_each_version_is_available_to_autoscalers(nodes: list[Node], hub: Hub):
     def metrics() -> dict[str, float]:
         loads: dict[str, float] = {}
@@ -274,19 +237,3 @@ def test_changed_code_is_named_and_a_bulk_rewind_repairs_parents_with_their_chil
         hub.completed(parent)
     # This worker has no filters, so only the ended instances show that the name exists.
     assert nodes[2].prints("instance versions --name payment --unversioned --wait-drained") == "drained\n"
-
-
-def test_a_quiet_server_counts_its_instances_after_an_upgrade(tmp_path: Path):
-    server = Server(tmp_path, environment={"LONGHAUL_NODE__COMPATIBLE_WITH": "0.3"}).start()
-    try:
-        with closing(Hub(server.address)) as hub:
-            hub.worker(orchestrators=[order])
-            hub.reaches(hub.start("order", version="2.0"), pb.ORCHESTRATION_STATUS_RUNNING)
-        server.stop()
-        server.environment = {}
-        server.start()
-        # One partition has only an instance that waits for an event, and the others have never had a command.
-        assert server.prints(f"{WAIT} --allow-unknown --timeout 60s") == "drained\n"
-        shows(server, {"2.0": (1, 0, "no-worker")})
-    finally:
-        server.kill()

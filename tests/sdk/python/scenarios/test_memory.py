@@ -17,26 +17,24 @@ def order(_context, _input):
     return "done"
 
 
-def start_many(hub: Hub, count: int = 200, *, has_index: bool = True) -> dict[str, grpc.RpcError | None]:
+def start_many(hub: Hub, count: int = 200) -> dict[str, grpc.RpcError | None]:
     """Starts instances at once, and returns the error of each.
 
-    With an index, each has its own version, because only versions stay in memory.
+    Each has its own version, because only versions stay in memory.
     """
-    versions = [raw.text(hub.unique("v")) if has_index else None for _ in range(count)]
-    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order", version=it) for it in versions]
+    requests = [pb.CreateInstanceRequest(instanceId=hub.unique("order"), name="order", version=raw.text(hub.unique("v")))
+                for _ in range(count)]
     calls = {it.instanceId: hub.stub.StartInstance.future(it, metadata=hub.metadata) for it in requests}
     return {instance_id: call.exception() for instance_id, call in calls.items()}
 
 
 @pytest.mark.timeout(240)
-@pytest.mark.parametrize("has_index", [True, False], ids=["versions", "before-the-upgrade-is-finished"])
-def test_starts_are_refused_at_every_node_until_workers_have_caught_up(tmp_path: Path, has_index: bool):
-    held_back = {} if has_index else {"LONGHAUL_NODE__COMPATIBLE_WITH": "0.3"}
+def test_starts_are_refused_at_every_node_until_workers_have_caught_up(tmp_path: Path):
     nodes = [Node(tmp_path, f"node-{number + 1}", binary()) for number in range(3)]
     hubs = [Hub(node.address) for node in nodes]
     try:
         for node in nodes:
-            node.run_as(binary(), LONGHAUL_MEMORY__WAITING="1MiB", **held_back)
+            node.run_as(binary(), LONGHAUL_MEMORY__WAITING="1MiB")
             node.configure(nodes)
             node.spawn()
         for node in nodes:
@@ -44,12 +42,12 @@ def test_starts_are_refused_at_every_node_until_workers_have_caught_up(tmp_path:
         eventually(lambda: nodes[0].has_placed(4), within=60, what="partitions in their places")
 
         def are_all_refused() -> bool:
-            errors = [error for hub in hubs for error in start_many(hub, has_index=has_index).values()]
+            errors = [error for hub in hubs for error in start_many(hub).values()]
             return all(error and error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED for error in errors)
 
         first = hubs[0].start("order")
         eventually(are_all_refused, within=90, what="refusals of all leaders, through all nodes")
-        for instance_id, error in start_many(hubs[0], 20, has_index=has_index).items():
+        for instance_id, error in start_many(hubs[0], 20).items():
             assert "start workers, terminate or purge instances, or raise memory.waiting" in error.details()
             assert hubs[1].state(instance_id) is None
         assert "waiting-memory" in nodes[2].cli("longhaul cluster health --output json").stdout
@@ -57,7 +55,7 @@ def test_starts_are_refused_at_every_node_until_workers_have_caught_up(tmp_path:
 
         hubs[1].worker(orchestrators=[order])
         assert hubs[0].completed(first) == "done"
-        eventually(lambda: not any(start_many(hubs[2], 10, has_index=has_index).values()),
+        eventually(lambda: not any(start_many(hubs[2], 10).values()),
                    within=60, what="starts in all partitions")
     finally:
         for hub in hubs:

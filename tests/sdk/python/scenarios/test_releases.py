@@ -1,19 +1,18 @@
-"""This version serves data that released versions wrote, and forms a cluster with nodes of released versions."""
+"""This version serves the data of all releases, and forms a cluster with nodes of the previous one."""
 
+import hashlib
 import json
 import subprocess
 import uuid
 from pathlib import Path
 
 import pytest
-from durabletask import task
 from durabletask.client import OrchestrationStatus
 from support import release_backlog, release_keys, release_logs
-from support.hub import Hub, Program, quick_reconnect
+from support.hub import Hub, quick_reconnect
 from support.release_program import program
 from support.release_data import write
-from support.releases import DataDirectory, data_directories, release_of, released_builds, released_program
-from support.repairs import Shop
+from support.releases import PREVIOUS, DataDirectory, data_directories, data_directory, previous_program, recorded_cluster
 from support.server import Node, Server, binary
 from support.stored import stored_by
 from support.waiting import eventually
@@ -21,7 +20,13 @@ from support.waiting import eventually
 # The recorded clusters have the same ports, so their tests wait for each other.
 pytestmark = [pytest.mark.own_server, pytest.mark.timeout(300)]
 
-OLDER_FORMAT = ("91804ea", "bc21d27f", "d1ca76b6", "53d1c635", "dd2dedfb")  # 0.1.0 to 0.5.0
+# Keeps ended instances forever, because the recorded data gets older with each year.
+KEEP = {"LONGHAUL_RETENTION__DEFAULT_AFTER": "never"}
+
+
+@pytest.fixture
+def released(tmp_path: Path) -> Path:
+    return previous_program(tmp_path)
 
 
 @pytest.mark.parametrize("written", data_directories(), ids=str)
@@ -65,9 +70,37 @@ def test_a_data_directory_for_later_versions_goes_on_with_this_one(tmp_path: Pat
     _check_data(tmp_path, description)
 
 
+def test_a_quiet_server_counts_the_instances_of_data_that_has_no_counts(tmp_path: Path):
+    written = data_directory("0.3.0/node-stopped")
+    written.unpack(tmp_path)
+    server = Server(tmp_path, environment=KEEP)
+    try:
+        server.start()
+        waiting = "instance versions --name absent --version 1.0 --wait-drained --allow-unknown --timeout 60s"
+        assert server.prints(waiting) == "drained\n"
+        _wait_for_open_count(server, _open_count(written))
+    finally:
+        server.kill()
+
+
+def test_a_backlog_without_an_index_is_indexed_despite_kills(tmp_path: Path):
+    written, small = data_directory("0.3.0/cluster-stopped"), {"LONGHAUL_MEMORY__WAITING": "1MiB", **KEEP}
+    with recorded_cluster(written, tmp_path) as nodes:
+        # The first kill comes as soon as a directory is converted, and the second as soon as the nodes serve.
+        for node in nodes:
+            node.run_as(binary(), **small)
+            node.spawn()
+        eventually(lambda: any(_format(node) >= 5 for node in nodes), within=60, every=0.01, what="a conversion")
+        for _ in range(2):
+            for node in nodes:
+                node.kill()
+            _start(nodes, binary(), **small)
+        assert stored_by(nodes[0]) == written.described["readable"]
+        release_backlog.check(nodes[0], written.described["backlog"])
+
+
 def _check_data(directory: Path, description: dict, *, split: bool = False) -> None:
-    # Keeps ended instances forever, because the data gets older with each year.
-    server = Server(directory, nodes=description["nodes"], environment={"LONGHAUL_RETENTION__DEFAULT_AFTER": "never"})
+    server = Server(directory, nodes=description["nodes"], environment=KEEP)
     try:
         server.start()
         if "partitions" in description:
@@ -87,9 +120,7 @@ def _check_data(directory: Path, description: dict, *, split: bool = False) -> N
 
 
 @pytest.mark.parametrize("new_node", [0, 2])
-@pytest.mark.parametrize("build", released_builds())
-def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(build: Path, new_node: int, tmp_path: Path):
-    released = released_program(build, tmp_path)
+def test_nodes_of_the_previous_release_join_todays_and_are_upgraded_one_by_one(released: Path, new_node: int, tmp_path: Path):
     nodes = [Node(tmp_path, f"node-{number + 1}", binary() if number == new_node else released) for number in range(3)]
     hubs = [Hub(node.address) for node in nodes]
     try:
@@ -103,26 +134,9 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
                        filters="auto", **quick_reconnect())
         waiting = [hubs[number % 3].start("collect", input="{}") for number in range(12)]
         _check_every_node(hubs)
-        # Releases before 0.4 do not count instances by version.
-        if release_of(released) in ("0.1", "0.2", "0.3"):
-            uncounted = nodes[new_node].cli("longhaul instance versions --name collect --wait-drained")
-            assert uncounted.returncode == 5 and "upgrade" in uncounted.stderr, uncounted.stderr
-        else:
-            _wait_for_open_count(nodes[new_node], len(waiting))
-        # Releases before 0.3 would ignore these terms, and select too much.
+        _wait_for_open_count(nodes[new_node], len(waiting))
         for term in ("attention:any", "input:absent"):
-            if release_of(released) not in ("0.1", "0.2"):
-                listed = nodes[new_node].cli(f"longhaul instance list -q {term}")
-                assert listed.returncode == 0, listed.stderr
-                continue
-            refused = nodes[new_node].cli(f"longhaul batch create --op terminate -q {term} --yes")
-            assert refused.returncode != 0 and "upgrade" in refused.stderr, refused.stderr
-        # Releases before 0.5 know neither last errors nor forced batch retries.
-        if release_of(released) in ("0.1", "0.2", "0.3", "0.4"):
-            for selection in ("terminate -q -last-error:503", f"terminate -q 'id:{waiting[0]} last-error:503'",
-                              "retry --all --force"):
-                refused = nodes[new_node].cli(f"longhaul batch create --op {selection} --yes")
-                assert refused.returncode == 5 and "upgrade" in refused.stderr, refused.stderr
+            nodes[new_node].prints(f"instance list -q {term}")
         for node in nodes:
             if node.program == released:
                 before = _ended(nodes[new_node])
@@ -145,95 +159,25 @@ def test_nodes_of_a_released_version_join_todays_and_are_upgraded_one_by_one(bui
             node.stop()
 
 
-@pytest.mark.parametrize("build", released_builds("53d1c635"))  # 0.4.0
-def test_the_options_of_a_rewind_are_refused_until_the_last_node_is_upgraded(build: Path, tmp_path: Path):
-    released = released_program(build, tmp_path)
-    new, _, old = nodes = [Node(tmp_path, f"node-{number + 1}", it) for number, it in enumerate([binary(), binary(), released])]
-    payments = Program()
-
-    @payments.orchestrator
-    def payroll(ctx: task.OrchestrationContext, count: int):
-        for call in range(1, count + 1):
-            yield ctx.call_activity("pay", input=call)
-        if count == 1:
-            yield ctx.wait_for_external_event("approval")
-
-    rewinds = ["instance rewind completed --reopen --from pay --call 3", "instance rewind terminated --reopen",
-               "instance rewind failed --from pay --call 2", "instance rewind dropped --from pay --drop-events"]
-    batches = ["batch create --op rewind --reopen -q status:terminated --yes",
-               "batch create --op rewind --from pay --call failed -q status:failed --yes"]
-    try:
-        for node in nodes:
-            node.configure(nodes)
-            node.spawn()
-        for node in nodes:
-            node.wait_ready()
-        with Shop.open(new, payments, "default") as shop:
-            shop.start(payroll, "completed", 3)
-            shop.hub.completed("completed")
-            shop.start(payroll, "terminated", 1)
-            shop.has_recorded("terminated", "taskCompleted")
-            shop.succeeds("instance terminate terminated")
-            for instance in ("failed", "dropped", "plain"):
-                shop.fail(payroll, instance, "pay 2", 3)
-            before = _ended(new)
-
-            for command in [*rewinds, *(f"{it} --dry-run" for it in rewinds), *batches]:
-                assert "upgrade" in shop.refuses(command), command
-                # The old node must not ignore an option that it does not know.
-                refused = old.cli(f"longhaul {command}")
-                assert refused.returncode != 0 and "upgrade" in refused.stderr, (command, refused.stderr)
-            assert _ended(new) == before
-            shop.repair("instance rewind plain --from pay")
-
-            old.stop()
-            old.run_as(binary())
-            old.start()
-            eventually(lambda: shop.cli(f"{rewinds[0]} --dry-run").returncode == 0, within=60, every=0.2, what="the upgrade")
-            for command in rewinds:
-                with shop.rewinding(command):
-                    instance = command.split()[2]
-                    if instance == "terminated":
-                        shop.hub.raise_event(instance, "approval")
-                    shop.hub.completed(instance)
-            assert {it: [int(step[-1]) for step in shop.effects(it)] for it in before} == {
-                "completed": [1, 2, 3, 3], "terminated": [1], "failed": [1, 2, 3], "dropped": [1, 1, 2, 3], "plain": [1, 1, 2, 3]}
-    finally:
-        for node in nodes:
-            node.stop()
-
-
-@pytest.mark.parametrize("build", released_builds())
-def test_an_upgraded_cluster_goes_back_to_the_released_version(build: Path, tmp_path: Path):
-    _upgrade_and_roll_back(build, tmp_path, rolling=False)
-
-
-@pytest.mark.parametrize("build", released_builds()[:1])
-def test_an_upgraded_cluster_is_rolled_back_to_the_previous_release_one_node_at_a_time(build: Path, tmp_path: Path):
-    _upgrade_and_roll_back(build, tmp_path, rolling=True)
-
-
-def _upgrade_and_roll_back(build: Path, tmp_path: Path, *, rolling: bool) -> None:
-    released = released_program(build, tmp_path)
+@pytest.mark.parametrize("rolling", [False, True], ids=["all-at-once", "one-by-one"])
+def test_an_upgraded_cluster_is_rolled_back_to_the_previous_release(released: Path, rolling: bool, tmp_path: Path):
     nodes = [Node(tmp_path, f"node-{number + 1}", released) for number in range(3)]
     hubs = [Hub(node.address) for node in nodes]
     try:
         for node in nodes:
             node.configure(nodes)
-            node.spawn()
-        for node in nodes:
-            node.wait_ready()
+        _start(nodes, released)
         for hub in hubs:
             hub.worker(orchestrators=program.orchestrators, activities=program.activities, entities=program.entities,
                        **quick_reconnect())
         waiting = [hubs[number % 3].start("collect", input="{}") for number in range(6)]
         for node in nodes:
             node.stop()
-            node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH=release_of(released))
+            node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH=PREVIOUS)
             node.start()
             _check_every_node(hubs)
         waiting += [hubs[number % 3].start("collect", input="{}") for number in range(6)]
-        # Without the setting, rewinding writes a command to the log that older releases do not know.
+        # Without the setting, rewinding writes a command to the log that the previous release does not know.
         gate = tmp_path / "gate"
         gate.touch()
         rewound = hubs[0].start("flaky", input=json.dumps({"gate": str(gate)}))
@@ -246,11 +190,7 @@ def _upgrade_and_roll_back(build: Path, tmp_path: Path, *, rolling: bool) -> Non
         for batch in [[node] for node in nodes] if rolling else [nodes]:
             for node in batch:
                 node.kill()
-            for node in batch:
-                node.run_as(released)
-                node.spawn()
-            for node in batch:
-                node.wait_ready()
+            _start(batch, released)
             _check_every_node(hubs)
         after = _ended(nodes[0])
         assert {instance_id: after.get(instance_id) for instance_id in kept} == kept
@@ -265,35 +205,85 @@ def _upgrade_and_roll_back(build: Path, tmp_path: Path, *, rolling: bool) -> Non
             node.stop()
 
 
-@pytest.mark.parametrize("build", released_builds(*OLDER_FORMAT))
-def test_a_released_version_names_the_format_of_data_that_it_cannot_read(build: Path, tmp_path: Path):
-    released, backup = released_program(build, tmp_path), tmp_path / "backup"
+@pytest.mark.parametrize("sealed", [False, True], ids=["idle", "sealed"])
+def test_a_cluster_with_old_partitions_is_upgraded_and_rolled_back(released: Path, sealed: bool, tmp_path: Path):
+    """The previous release leaves an idle partition at its old level, so no client writes until after the rollback."""
+    written = data_directory("0.2.0/cluster-stopped")
+    readable = written.described["readable"]
+    # A seal needs a continuous backup.
+    settings = {"LONGHAUL_BACKUP__URL": f"file://{tmp_path}/bucket", **KEEP} if sealed else KEEP
+    with recorded_cluster(written, tmp_path) as nodes:
+        # Indexing and sealing raise the level, so they happen while it is still limited.
+        _start(nodes, released, LONGHAUL_NODE__COMPATIBLE_WITH="0.4", **settings)
+        _wait_for_open_count(nodes[0], _open_count(written))
+        if sealed:
+            nodes[0].prints("cluster seal")
+        for node in nodes:
+            node.stop()
+        _start(nodes, released, **settings)
+        eventually(lambda: all(_format(node) == 5 for node in nodes), within=60, what="the end of the previous upgrade")
+
+        for node in nodes:
+            node.stop()
+            _start([node], binary(), LONGHAUL_NODE__COMPATIBLE_WITH=PREVIOUS, **settings)
+            assert stored_by(node) == readable
+        for node in nodes:
+            node.kill()
+            _start([node], released, **settings)
+            assert stored_by(node) == readable
+
+        if sealed:
+            rejected = nodes[0].cli("longhaul instance start collect")
+            assert rejected.returncode != 0 and "the cluster is sealed" in rejected.stderr, rejected.stderr
+            nodes[0].prints("cluster unseal")
+        _check_what_goes_on(nodes[0], written.described["then"])
+
+
+def test_a_node_that_skips_a_release_exits_and_leaves_its_directory_unchanged(released: Path, tmp_path: Path):
+    written, held_back = data_directory("0.4.0/cluster-stopped"), {"LONGHAUL_NODE__COMPATIBLE_WITH": "0.4", **KEEP}
+    with recorded_cluster(written, tmp_path) as nodes:
+        _start(nodes, released, **held_back)
+        node = nodes[2]
+        node.stop()
+        before = _files(node.data)
+        for settings in ({}, {"LONGHAUL_NODE__COMPATIBLE_WITH": PREVIOUS}):
+            node.run_as(binary(), **settings, **KEEP)
+            ended = subprocess.run(node.command(), env=node.environment, capture_output=True, text=True, timeout=60, check=False)
+            assert ended.returncode != 0 and f"older than {PREVIOUS}" in ended.stdout + ended.stderr, ended
+            assert _files(node.data) == before
+
+        _start([node], released, **held_back)
+        # The cluster now depends on this node for its majority.
+        nodes[0].stop()
+        assert stored_by(node) == written.described["readable"]
+        _check_what_goes_on(node, written.described["then"])
+
+
+def test_the_previous_release_names_the_format_of_data_that_it_cannot_read(released: Path, tmp_path: Path):
+    backup = tmp_path / "backup"
     node = Node(tmp_path, "node-1", binary())
     node.configure([node])
     try:
         node.start()
-        eventually(lambda: json.loads((node.data / "identity.json").read_text())["format"] == 6, what="format 6")
+        eventually(lambda: _format(node) == 6, what="format 6")
         created = node.cli(f"longhaul backup create {backup}")
         assert created.returncode == 0, created.stderr
     finally:
         node.stop()
     node.run_as(released)
-    refusals = {"has format 6": node.command()}
-    if release_of(released) != "0.1":
-        refusals["has rows of format 5"] = [released, "restore", backup, "--data", tmp_path / "restored"]
+    refusals = {"has format 6": node.command(),
+                "has rows of format 5": [released, "restore", backup, "--data", tmp_path / "restored"]}
     for reason, command in refusals.items():
         refused = subprocess.run(command, env=node.environment, capture_output=True, text=True, timeout=60, check=False)
         assert refused.returncode != 0 and reason in refused.stdout + refused.stderr, refused
 
 
-@pytest.mark.parametrize("build", released_builds()[:1])
-def test_the_previous_release_reads_data_and_backups_that_keep_its_format(build: Path, tmp_path: Path):
-    released, backup = released_program(build, tmp_path), tmp_path / "backup"
+def test_the_previous_release_reads_data_and_backups_that_keep_its_format(released: Path, tmp_path: Path):
+    backup = tmp_path / "backup"
     node, restored = Node(tmp_path, "node-1", binary()), Node(tmp_path, "restored", released)
     node.configure([node])
     restored.configure([restored])
-    if any(commit in build.name for commit in OLDER_FORMAT):
-        node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH=release_of(released))
+    node.run_as(binary(), LONGHAUL_NODE__COMPATIBLE_WITH=PREVIOUS)
     hub = Hub(node.address)
     try:
         node.start()
@@ -314,7 +304,34 @@ def test_the_previous_release_reads_data_and_backups_that_keep_its_format(build:
             reader.stop()
 
 
-def _wait_for_open_count(node: Node, count: int) -> None:
+def _start(nodes: list[Node], server_program: Path, **environment: str) -> None:
+    """Starts all nodes before waiting for any, because each needs a majority."""
+    for node in nodes:
+        node.run_as(server_program, **environment)
+        node.spawn()
+    for node in nodes:
+        node.wait_ready()
+
+
+def _format(node: Node) -> int:
+    return json.loads((node.data / "identity.json").read_text())["format"]
+
+
+def _files(directory: Path) -> dict[Path, object]:
+    """Returns a digest of each file below a directory, without the process ID and the start counter that every start writes."""
+    files = (path for path in directory.rglob("*") if path.is_file() and path != directory / "LOCK")
+    digests = {path.relative_to(directory): hashlib.sha256(path.read_bytes()).hexdigest() for path in files}
+    identity = json.loads((directory / "identity.json").read_text())
+    return digests | {Path("identity.json"): identity | {"incarnation": None}}
+
+
+def _open_count(written: DataDirectory) -> int:
+    """Returns the number of open instances of `collect` in recorded data."""
+    hub = written.described["readable"]["default"]
+    return sum(state["name"] == "collect" and key not in hub["ended"] for key, state in hub["instances"].items())
+
+
+def _wait_for_open_count(node: Server, count: int) -> None:
     eventually(lambda: f'"open":{count},' in node.cli("longhaul instance versions --name collect -o jsonl").stdout,
                within=60, every=0.5, what="the count of the instances from before the upgrade")
 
@@ -338,7 +355,7 @@ def _check_every_node(hubs: list[Hub]) -> None:
     for number, hub in enumerate(hubs):
         hub.holds(f"@account@{account}", -len(hubs))
         hub.holds(f"@account@{account}-{number}", 1)
-    # Since data format 5, large payloads are stored differently from small ones.
+    # Large payloads are stored differently from small ones.
     large, instance_id = "large " * 3000, hubs[0].start("collect", input="{}")
     hubs[0].raise_event(instance_id, "e", json.dumps(large))
     hubs[0].raise_event(instance_id, "e", '"stop"')

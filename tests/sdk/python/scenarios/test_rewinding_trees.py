@@ -5,7 +5,6 @@ import re
 from collections import Counter
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,7 +13,6 @@ from durabletask.client import OrchestrationStatus
 from support import raw
 from support.hub import Hub
 from support.server import Server
-from support.waiting import eventually
 
 pytestmark = pytest.mark.own_server
 
@@ -103,25 +101,3 @@ def test_the_dry_run_leaves_out_an_activity_that_succeeded_after_the_failure(own
         assert ([it["name"] for it in plan["activities"]], plan["kept"]) == (["ship"], 1)
     finally:
         hub.close()
-
-
-def test_during_the_upgrade_a_rewind_that_would_charge_twice_is_refused(tmp_path: Path) -> None:
-    server = Server(tmp_path, environment={"LONGHAUL_NODE__COMPATIBLE_WITH": "0.3"})
-    try:
-        with failed_order(server.start()) as (hub, ran):
-            run(server, "instance rewind fulfil")
-            hub.completed("fulfil")
-            assert "this rewind is rejected" in run(server, "instance rewind order --dry-run")
-            refused = server.cli("longhaul instance rewind order")
-            assert refused.returncode == 5 and "'fulfil' would start again" in refused.stderr
-            assert hub.status("order") == raw.FAILED
-        server.stop()
-        server.environment.clear()
-        with_upgrade = Hub(server.start().address)
-        try:
-            eventually(lambda: server.cli("longhaul instance rewind order").returncode == 0, what="the upgrade", every=0.2)
-            assert with_upgrade.status("fulfil") == raw.COMPLETED and ran == {"charge": 1, "ship": 2}
-        finally:
-            with_upgrade.close()
-    finally:
-        server.stop()

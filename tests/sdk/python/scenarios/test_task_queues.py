@@ -12,7 +12,6 @@ from durabletask import task
 from durabletask.client import OrchestrationStatus
 from durabletask.worker import ConcurrencyOptions
 from support.hub import Hub, quick_reconnect
-from support.releases import released_builds, released_program
 from support.server import Node, Server, binary
 from support.waiting import DEADLINE_S, eventually
 
@@ -225,25 +224,16 @@ def test_a_wrong_value_changes_nothing_and_a_backup_has_the_task_queues(own_serv
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("build", released_builds("bc21d27f"))  # 0.2.0, the last release without task queues
-def test_a_cluster_takes_task_queues_after_its_upgrade_and_keeps_them_through_transfers_and_splits(build: Path, tmp_path: Path):
-    released = released_program(build, tmp_path)
-    nodes = [Node(tmp_path, f"node-{number + 1}", released if number == 2 else binary()) for number in range(3)]
+def test_a_cluster_keeps_the_limit_of_a_task_queue_through_transfers_and_splits(tmp_path: Path):
+    nodes = [Node(tmp_path, f"node-{number + 1}", binary()) for number in range(3)]
     hubs = [Hub(node.address) for node in nodes]
-    setting = "longhaul queue set payments --activities charge --concurrency 2"
     try:
         for node in nodes:
             node.configure(nodes)
             node.spawn()
         for node in nodes:
             node.wait_ready()
-        refused = nodes[0].cli(setting)
-        assert refused.returncode != 0 and "finish the upgrade to release 0.3" in refused.stderr, refused.stderr
-        assert "node-3" in nodes[0].cli("longhaul cluster health").stdout
-        nodes[2].stop()
-        nodes[2].run_as(binary())
-        nodes[2].start()
-        eventually(lambda: nodes[0].cli(setting).returncode == 0, what="the end of the upgrade", every=0.2)
+        nodes[0].prints("queue set payments --activities charge --concurrency 2")
 
         bank = Bank(seconds=0.05)
         for hub in hubs:

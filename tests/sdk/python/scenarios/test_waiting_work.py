@@ -1,4 +1,4 @@
-"""Much more work waits than a leader keeps in memory. All of it is counted and ends once, also across kills and an upgrade."""
+"""Much more work waits than a leader keeps in memory. All of it is counted and ends once, also across a split and a kill."""
 
 import json
 import threading
@@ -10,7 +10,6 @@ import pytest
 from durabletask import task
 from durabletask.internal import orchestrator_service_pb2 as pb
 from support.hub import Hub, quick_reconnect
-from support.releases import released_builds, released_program
 from support.server import Node, binary
 from support.waiting import eventually
 
@@ -108,27 +107,6 @@ def test_a_backlog_beyond_the_memory_survives_a_split_and_a_kill(nodes: list[Nod
         nodes[2].kill()
         eventually(lambda: _waiting(nodes[0]) == {"order": ORDERS, "step": WIDTH}, within=60, what="the counts")
         assert "none is connected" in nodes[1].cli(f"longhaul instance why order-{ORDERS - 1}").stdout
-        backlog.drain(hub)
-    finally:
-        hub.close()
-
-
-@pytest.mark.parametrize("build", released_builds("d1ca76b6"))
-def test_a_backlog_of_release_0_3_is_indexed_despite_kills(nodes: list[Node], build: Path, tmp_path: Path):
-    _start(nodes, released_program(build, tmp_path))
-    eventually(lambda: nodes[0].has_placed(4), within=60, what="partitions in their places")
-    hub = Hub(nodes[0].address)
-    try:
-        backlog = Backlog(hub)
-        for node in nodes:
-            node.stop()
-            _start([node], binary(), **SMALL)
-        for node in nodes:
-            node.kill()
-        _start(nodes, binary(), **SMALL)
-        # Without an index, this work would fill the memory, and starts would be refused.
-        eventually(lambda: "waiting-memory" not in nodes[0].cli("longhaul cluster health --output json").stdout
-                   and _waiting(nodes[0]) == {"order": ORDERS, "step": WIDTH}, within=90, what="the index")
         backlog.drain(hub)
     finally:
         hub.close()

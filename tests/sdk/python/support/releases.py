@@ -1,17 +1,23 @@
-"""Data directories and builds of released versions, for the tests."""
+"""The data directories of all releases, and the build of the previous one."""
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 import tarfile
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 import pytest
+
+from support.server import CLUSTER_PORTS, Node, binary, claim_cluster_ports
+
+# The previous release, as `node.compatible_with` names it.
+PREVIOUS = "0.5"
 
 _DIRECTORIES = Path(__file__).resolve().parents[3] / "releases"
 
@@ -41,27 +47,35 @@ def data_directories() -> list[DataDirectory]:
     return found
 
 
-def released_builds(*commits: str) -> list[Any]:
-    """Returns a test parameter for each archive that LONGHAUL_RELEASED_BUILD names, or one that skips the scenario.
-
-    With `commits`, only the builds of those commits are included.
-    """
-    archives = [Path(path) for path in os.environ.get("LONGHAUL_RELEASED_BUILD", "").split(os.pathsep) if path]
-    reason = "LONGHAUL_RELEASED_BUILD names no build of a released version; see tests/releases/README.md"
-    missing = pytest.param(None, marks=pytest.mark.skip(reason=reason))
-    selected = [archive for archive in archives if not commits or any(commit in archive.name for commit in commits)]
-    return [pytest.param(archive, id=archive.name) for archive in selected] or [missing]
+def data_directory(name: str) -> DataDirectory:
+    """Returns the directory with a name such as `0.2.0/cluster-stopped`."""
+    return DataDirectory(_DIRECTORIES / f"{name}.json")
 
 
-def released_program(packed: Path, directory: Path) -> Path:
-    """Extracts the build of a released version."""
+@contextmanager
+def recorded_cluster(written: DataDirectory, directory: Path) -> Iterator[list[Node]]:
+    """Unpacks a recorded cluster, and returns its nodes without starting them. Kills them afterwards."""
+    written.unpack(directory)
+    nodes = [Node(directory, f"node-{number + 1}", binary()) for number in range(written.described["nodes"])]
+    for number, node in enumerate(nodes):
+        # The nodes know each other by the ports that `longhaul dev` gave them.
+        node.port = CLUSTER_PORTS.start + 10 * number
+        node.peer_port, node.data = node.port + 1, directory / "data" / node.name
+    for node in nodes:
+        node.configure(nodes)
+    with closing(claim_cluster_ports()):
+        try:
+            yield nodes
+        finally:
+            for node in nodes:
+                node.kill()
+
+
+def previous_program(directory: Path) -> Path:
+    """Extracts the build of the previous release. Skips the test if LONGHAUL_RELEASED_BUILD names none."""
+    packed = os.environ.get("LONGHAUL_RELEASED_BUILD")
+    if not packed:
+        pytest.skip("LONGHAUL_RELEASED_BUILD names no build of the previous release; see tests/releases/README.md")
     with tarfile.open(packed) as archive:
         archive.extractall(directory / "released", filter="tar")
     return directory / "released" / "longhaul"
-
-
-def release_of(program: Path) -> str:
-    """Returns the release of a program as `node.compatible_with` names it, such as `0.1`."""
-    printed = subprocess.run([program, "--version"], env={"LD_LIBRARY_PATH": str(program.parent)}, check=True,
-                             capture_output=True, text=True).stdout
-    return printed.split()[1].rsplit(".", 1)[0]

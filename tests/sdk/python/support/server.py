@@ -75,7 +75,7 @@ def free_port() -> int:
     raise RuntimeError("no free loopback port found")
 
 
-def _claim_cluster_ports() -> socket.socket:
+def claim_cluster_ports() -> socket.socket:
     """Waits until no other test uses CLUSTER_PORTS. They are the caller's until it closes the socket."""
     claim = socket.socket(socket.AF_UNIX)
 
@@ -136,7 +136,7 @@ class Server:
         """Starts the process without waiting for it."""
         assert self._process is None, "the server is already running"
         if self.nodes > 1 and self._ports_claim is None:
-            self._ports_claim = _claim_cluster_ports()
+            self._ports_claim = claim_cluster_ports()
         command = tethered(self.command())
         self.log.parent.mkdir(parents=True, exist_ok=True)
         with self.log.open("ab") as log:
@@ -286,12 +286,7 @@ class Node(ConfiguredServer):
     def run_as(self, program: Path, **environment: str) -> None:
         """Sets the program and its environment for the next start."""
         self.program = program
-        if program == binary():
-            # Earlier releases are open on loopback by default, and the first one does not know the setting.
-            environment = {"LONGHAUL_AUTH__ANONYMOUS": "admin", **environment}
-        # Released builds contain the RocksDB library that they are linked with.
-        beside = program.with_name("librocksdb.so").exists()
-        self.environment = {"LD_LIBRARY_PATH": str(program.parent), **environment} if beside else environment
+        self.environment = {"LONGHAUL_AUTH__ANONYMOUS": "admin", **environment}
 
     def configure(self, nodes: list["Node"]) -> None:
         """Writes the configuration of this node, as one of `nodes`."""

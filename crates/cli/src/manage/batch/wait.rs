@@ -100,8 +100,6 @@ async fn for_instances(
     let mut errors = 0;
     loop {
         match api.get::<BatchOutcome>(&path, &[]).await {
-            // Servers of release 0.2 may return an outcome from the time while the job ran.
-            Ok(outcome) if outcome.changed < job.done => {}
             Ok(outcome) => {
                 let outcome = last.insert(outcome);
                 let live = outcome

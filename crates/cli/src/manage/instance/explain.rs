@@ -11,7 +11,7 @@ use super::super::wait::other_failure;
 use super::{Api, CausesArgs, Identified, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
-use crate::exit_code::{Failure, FailureKind, Outcome};
+use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::text::or_dash;
 
@@ -137,14 +137,7 @@ pub(super) async fn read_plan(
             .iter()
             .map(|(name, value)| (*name, value.as_str())),
     );
-    let plan = api.get(&path, &parameters).await;
-    match options.were_ignored(&plan) {
-        true => Err(Failure::new(
-            FailureKind::Refused,
-            "this node does not support --call, --drop-events and --reopen; upgrade the cluster to release 0.5",
-        )),
-        false => plan,
-    }
+    api.get(&path, &parameters).await
 }
 
 pub(super) async fn compare(

@@ -80,7 +80,6 @@ fn problem(row: &OrchestrationRow) -> String {
         }
         (Some(attention), _) => attention.text.clone(),
         (None, Some(error)) => format!("retrying {}: {}", error.step, error.cause),
-        // Servers of earlier releases report only the outermost error.
         (None, None) => row
             .cause
             .clone()

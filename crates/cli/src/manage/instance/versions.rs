@@ -17,8 +17,6 @@ use crate::session::Session;
 use crate::target::InHub;
 use crate::text::or_dash;
 
-const EARLIER_RELEASE: &str = "the server runs release 0.4, which counts only instances; activities of this version may still be queued or running";
-
 /// Arguments of `longhaul instance versions`.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("selection").args(["name", "version", "unversioned"]).multiple(true)))]
@@ -91,9 +89,10 @@ async fn find(api: &Api, args: &VersionsArgs) -> Result<Versions, Failure> {
         .await?;
     if args.unversioned || args.version.is_some() {
         found.items.retain(|it| it.version == args.version);
-        if let Some(summary) = &mut found.summary {
-            summary.versions.retain(|it| it.version == args.version);
-        }
+        found
+            .summary
+            .versions
+            .retain(|it| it.version == args.version);
     }
     Ok(found)
 }
@@ -106,24 +105,15 @@ async fn until_drained(
     session: &mut Session<'_>,
 ) -> Result<Versions, Failure> {
     let (mut has_answered, mut is_known, mut was_drained) = (false, args.allow_unknown, false);
-    let mut counts_activities = false;
     loop {
         let pending = match find(api, args).await {
-            // During a rolling upgrade, a load balancer may send the next request to an upgraded node.
-            Ok(Versions { summary: None, .. }) if counts_activities => {
-                Some(EARLIER_RELEASE.to_owned())
-            }
             Ok(found) => {
-                let summary = found.summary.as_ref();
-                (has_answered, counts_activities) = (true, summary.is_some());
-                is_known |= summary.map_or(found.items.len(), |it| it.versions.len()) > 0;
-                let pending = summary.map_or_else(|| remaining_instances(&found), remaining);
+                has_answered = true;
+                is_known |= !found.summary.versions.is_empty();
+                let pending = remaining(&found.summary);
                 if pending.is_none() && was_drained {
                     if !is_known {
                         check_stored(api, args).await?;
-                    }
-                    if !counts_activities {
-                        session.tell(format!("warning: {EARLIER_RELEASE}"));
                     }
                     return Ok(found);
                 }
@@ -195,14 +185,4 @@ fn remaining(summary: &VersionSummary) -> Option<String> {
             false => work,
         },
     )
-}
-
-/// Does the same for the response of release 0.4, which has no summary.
-fn remaining_instances(found: &Versions) -> Option<String> {
-    if !found.complete {
-        let because = or_dash(found.incomplete_because.as_deref());
-        return Some(format!("the count is incomplete: {because}"));
-    }
-    let open: u64 = found.items.iter().map(|it| it.open).sum();
-    (open > 0).then(|| format!("{open} open"))
 }

@@ -8,16 +8,15 @@ use crate::session::Answers;
 
 const PATH: &str = "/api/v1/hubs/default/orchestrations/a/rewind";
 
-/// Returns a plan as release 0.4 sends it.
+/// Returns a plan in which nothing runs again.
 fn plan() -> Value {
-    json!({ "asOf": "2026-12-18T12:00:00.000Z", "activities": [], "subOrchestrations": [], "kept": 0 })
+    json!({ "asOf": "2026-12-18T12:00:00.000Z", "activities": [], "subOrchestrations": [], "kept": 0, "executionId": "e1" })
 }
 
 #[tokio::test]
 async fn a_rewind_prints_the_warnings_of_its_plan_without_asking() {
     let api = FakeApi::start().await;
     let mut plan = plan();
-    plan["executionId"] = json!("e1");
     plan["warnings"] = json!([{ "kind": "repeats", "text": "", "textParts": [{ "kind": "text", "text": "Pay runs again." }] }]);
     api.answer(200, plan);
     api.answer(200, json!({ "instanceId": "a" }));
@@ -47,9 +46,7 @@ async fn a_rewind_says_which_late_events_it_delivers_or_drops() {
         (&["--drop-events"], "droppedEvents", "dropped"),
     ] {
         let api = FakeApi::start().await;
-        let mut plan = plan();
-        plan["executionId"] = json!("e1");
-        api.answer(200, plan);
+        api.answer(200, plan());
         api.answer(200, json!({ "instanceId": "a", field: events }));
         let ended = typed(&api, &[&["instance", "rewind", "a"], flags].concat()).await;
         let names = "approval, payment (2), and 2 more";
@@ -97,7 +94,6 @@ async fn a_rewind_that_starts_sub_orchestrations_over_needs_a_confirmation() {
     for (flags, answers, body) in cases {
         let api = FakeApi::start().await;
         let mut plan = plan();
-        plan["executionId"] = json!("e1");
         plan["warnings"] = json!([{ "kind": "restarts", "text": "", "textParts": [{ "kind": "text", "text": "Ship starts over." }] }]);
         api.answer(200, plan);
         api.answer(200, json!({ "instanceId": "a" }));
@@ -113,25 +109,4 @@ async fn a_rewind_that_starts_sub_orchestrations_over_needs_a_confirmation() {
             body.map(|it| format!("POST {PATH} {it}")).as_ref()
         );
     }
-}
-
-#[tokio::test]
-async fn a_plan_that_has_ignored_an_option_is_not_shown() {
-    let api = FakeApi::start().await;
-    api.answer(200, plan());
-    let ended = typed(
-        &api,
-        &[
-            "instance",
-            "rewind",
-            "a",
-            "--from",
-            "Pay",
-            "--call",
-            "2",
-            "--dry-run",
-        ],
-    )
-    .await;
-    assert_eq!((ended.code, &*ended.results), (5, ""));
 }

@@ -9,7 +9,7 @@ use crate::golden;
 
 const PATH: &str = "POST /api/v1/hubs/default/schedules";
 
-/// Returns an interval schedule as release 0.4 sends it.
+/// Returns an interval schedule.
 fn interval(id: &str, next: &str) -> Value {
     let permit = json!({ "allowed": true });
     json!({
@@ -86,7 +86,6 @@ async fn creation_prints_the_next_runs_in_the_zone_of_the_schedule() {
 #[tokio::test]
 async fn an_update_sends_only_what_it_changes() {
     for (options, expected) in [
-        // Release 0.4 rejects fields that it does not know.
         ("--every 1m", json!({ "intervalSeconds": 60.0 })),
         ("--clear tags", json!({ "tags": {} })),
         (
@@ -95,7 +94,10 @@ async fn an_update_sends_only_what_it_changes() {
         ),
     ] {
         let api = FakeApi::start().await;
-        api.answer(202, json!({ "instanceId": "@schedule@a" }));
+        api.answer(
+            202,
+            json!({ "instanceId": "@schedule@a", "outcome": "queued" }),
+        );
         let line = format!("schedule set a {options}");
         let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
         assert_eq!(ended.code, 0, "{}", ended.message);
@@ -112,7 +114,11 @@ async fn only_a_rejected_change_fails() {
             0,
             "a: pause queued; no worker is connected\n",
         ),
-        (json!({}), 0, "a: pause queued; a worker will apply it\n"),
+        (
+            json!({ "outcome": "queued" }),
+            0,
+            "a: pause queued; a worker will apply it\n",
+        ),
         (
             json!({ "outcome": "rejected", "reason": "bad\nstate" }),
             5,

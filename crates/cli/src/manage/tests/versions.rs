@@ -38,48 +38,24 @@ fn with_receipts() -> Value {
     found
 }
 
-/// Returns the response of release 0.4 for a version without open instances.
-fn without_summary() -> Value {
-    let mut found = counted(0, true);
-    found.as_object_mut().expect("an object").remove("summary");
-    found
-}
-
 #[tokio::test]
 async fn the_wait_continues_while_activities_remain_or_cannot_be_counted() {
-    let mut mixed = counted(0, true);
-    mixed["summary"]["complete"] = json!(false);
-    mixed["summary"]["incompleteBecause"] = json!("upgrade all nodes");
+    let mut incomplete = counted(0, true);
+    incomplete["summary"]["complete"] = json!(false);
+    incomplete["summary"]["incompleteBecause"] = json!("an index is being built");
     let api = FakeApi::start().await;
-    for found in [with_receipts(), mixed, without_summary(), counted(0, true)] {
+    for found in [with_receipts(), incomplete, counted(0, true)] {
         api.answer(200, found.clone());
         api.answer(200, found);
     }
     let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
-    assert_eq!((ended.code, api.asked().len()), (0, 8), "{ended:?}");
+    assert_eq!((ended.code, api.asked().len()), (0, 6), "{ended:?}");
     for told in [
         "0 open, 3 activities queued or running; some of this work has no worker",
-        "upgrade all nodes",
-        "release 0.4",
+        "an index is being built",
     ] {
         assert!(ended.progress.contains(told), "{ended:?}");
     }
-}
-
-#[tokio::test]
-async fn a_server_that_cannot_count_activities_is_believed_with_a_warning() {
-    let api = FakeApi::start().await;
-    (0..2).for_each(|_| api.answer(200, without_summary()));
-    let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
-    assert_eq!(
-        (ended.code, ended.results.trim()),
-        (0, "drained"),
-        "{ended:?}"
-    );
-    assert!(
-        ended.progress.contains("counts only instances"),
-        "{ended:?}"
-    );
 }
 
 #[tokio::test]
@@ -100,7 +76,7 @@ async fn only_a_whole_version_has_a_state() {
                 "Receipt - 3 - 0 no worker",
             ],
         ),
-        (without_summary(), "table", &["1.0 0 0+ - 1 unknown"]),
+        (counted(0, false), "table", &["1.0 0+ 0+ - 1 unknown"]),
     ] {
         let api = FakeApi::start().await;
         api.answer(200, found);

@@ -66,6 +66,10 @@ pub(crate) fn cluster() -> FakeCluster {
         leader: None,
         voters: vec![1, 2],
         wanted: vec![1, 3],
+        range: Some(wire::HashRange {
+            first: 1 << 63,
+            bits: 1,
+        }),
         r#move: Some(wire::Move {
             add: Some(3),
             remove: Some(2),
@@ -231,7 +235,7 @@ impl Admin for FakeCluster {
         _: Request<wire::GetBackupStatusRequest>,
     ) -> Result<Response<wire::BackupStatus>, Status> {
         let seal = self.0.lock().expect("not poisoned").seal;
-        let seal = seal.ok_or_else(|| Status::unimplemented("a server of an earlier release"))?;
+        let seal = seal.ok_or_else(|| Status::unimplemented("the test has set no seal"))?;
         Ok(Response::new(wire::BackupStatus {
             seal: seal.into(),
             ..wire::BackupStatus::default()
@@ -242,14 +246,14 @@ impl Admin for FakeCluster {
         &self,
         _: Request<wire::SealRequest>,
     ) -> Result<Response<wire::SealResponse>, Status> {
-        Err(Status::unimplemented("a server of an earlier release"))
+        Err(Status::unimplemented("the fake cluster cannot do this"))
     }
 
     async fn unseal(
         &self,
         _: Request<wire::UnsealRequest>,
     ) -> Result<Response<wire::UnsealResponse>, Status> {
-        Err(Status::unimplemented("a server of an earlier release"))
+        Err(Status::unimplemented("the fake cluster cannot do this"))
     }
 
     type BackupStream = futures::stream::BoxStream<'static, Result<wire::BackupPart, Status>>;

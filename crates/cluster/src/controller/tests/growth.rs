@@ -7,7 +7,6 @@ const GIB: u64 = 1 << 30;
 /// Returns a settled cluster of this release, whose controller splits partitions above 32 GiB and balances after five minutes.
 fn cluster(nodes: usize) -> World {
     let mut world = World::new();
-    world.happen(Event::Upgrade);
     grow(&mut world, nodes);
     world.config = Config {
         auto_split: true,
@@ -64,12 +63,9 @@ fn twelve_nodes_get_64_equal_partitions_and_share_them() {
 }
 
 #[test]
-fn nothing_is_split_while_that_is_off_or_a_node_is_down_or_may_go_back() {
-    let changes: [fn(&mut World); 3] = [
-        |it| it.config.auto_split = false,
-        |it| it.set_up(0, false),
-        |it| it.catalog.protocol = 0,
-    ];
+fn nothing_is_split_while_that_is_off_or_a_node_is_down() {
+    let changes: [fn(&mut World); 2] =
+        [|it| it.config.auto_split = false, |it| it.set_up(0, false)];
     for change in changes {
         let mut world = cluster(3);
         change(&mut world);

@@ -13,13 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use longhaul_limiter::{
     Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Priority, SessionId,
     TenantKey,
 };
-use longhaul_types::Feature;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -178,10 +176,6 @@ impl HostedPartition for Leader {
     fn yield_to(&self, _: &LeasesRequest) {
         unreachable!("leaders do not change")
     }
-
-    fn until_stepped_down(&self) -> BoxFuture<'_, ()> {
-        unreachable!("leaders do not change")
-    }
 }
 
 /// The links of one node. The id of a node is its index.
@@ -240,14 +234,6 @@ impl ClaimTransport for Links {
 
     fn encode(&self, _: &Claimed) -> Result<Bytes, String> {
         Ok(Bytes::new())
-    }
-
-    fn all_nodes_have(&self, _: Feature) -> bool {
-        true
-    }
-
-    fn has_older_nodes(&self) -> bool {
-        false
     }
 }
 
@@ -309,7 +295,7 @@ impl Cluster {
                 from,
                 nodes: all.clone(),
             });
-            let claims = Claims::start(node, map.clone(), links);
+            let claims = Claims::start(node, links);
             ids.clone()
                 .filter(|it| *it != from)
                 .for_each(|it| claims.link_opened(link(it)));

@@ -1,6 +1,5 @@
 //! Tests of answers without a completion token.
 
-use longhaul_engine::FeatureLevel;
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::history::event::event_raised;
 
@@ -50,7 +49,6 @@ impl Fixture {
     /// Returns a fixture in which a worker has the first turn of "a", and that worker's stream.
     fn with_slow_worker() -> (Self, WorkerStream) {
         let mut fixture = Self::new();
-        fixture.tables.partition_mut().level = FeatureLevel::V0_4;
         fixture.create("a", "A");
         let slow = fixture.tokenless_stream();
         fixture.one_turn(&slow);
@@ -493,11 +491,10 @@ fn a_new_leader_recognises_the_alias_of_a_lease_that_it_takes_over() {
 }
 
 #[test]
-fn other_workers_get_the_task_id_and_so_do_all_during_an_upgrade() {
-    let task_id = |level, stream: fn(&Fixture) -> WorkerStream| {
+fn other_workers_get_the_task_id() {
+    let task_id = |stream: fn(&Fixture) -> WorkerStream| {
         let (mut fixture, slow, _) = with_running_activity();
         fixture.stream_lost(slow.state.id);
-        fixture.tables.partition_mut().level = level;
         let stream = stream(&fixture);
         let (lease, task_id) = fixture.one_activity(&stream);
         assert_eq!(
@@ -506,15 +503,14 @@ fn other_workers_get_the_task_id_and_so_do_all_during_an_upgrade() {
         );
         task_id
     };
-    assert!(task_id(FeatureLevel::V0_4, Fixture::tokenless_stream) < -1);
-    assert_eq!(task_id(FeatureLevel::V0_3, Fixture::tokenless_stream), 1);
-    assert_eq!(task_id(FeatureLevel::V0_4, |it| it.stream(1, None)), 1);
+    assert!(task_id(Fixture::tokenless_stream) < -1);
+    assert_eq!(task_id(|it| it.stream(1, None)), 1);
     let echoing = |fixture: &Fixture| {
         let stream = fixture.tokenless_stream();
         stream.state.note_token();
         stream
     };
-    assert_eq!(task_id(FeatureLevel::V0_4, echoing), 1);
+    assert_eq!(task_id(echoing), 1);
 }
 
 /// A partition refuses commits for a moment during a split. Without this rule, the turn would run again and again meanwhile.

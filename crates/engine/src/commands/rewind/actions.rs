@@ -53,7 +53,7 @@ enum Due {
 /// An action in a history.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
-    pub(super) place: usize,
+    pub(super) index: usize,
     pub(super) id: i32,
     pub(super) action: Action,
     pub(super) end: Option<End>,
@@ -62,7 +62,7 @@ pub(super) struct Entry {
 /// The result of an action in a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct End {
-    pub(super) place: usize,
+    pub(super) index: usize,
     pub(super) has_failed: bool,
 }
 
@@ -181,7 +181,7 @@ pub(super) fn entries(events: &[Bytes]) -> Vec<Entry> {
     // A result belongs to the last open action with its key, because retries may reuse an id.
     let mut open = BTreeMap::<ResultKey, Vec<usize>>::new();
     let mut children = BTreeMap::new();
-    for (place, event) in events.iter().enumerate() {
+    for (index, event) in events.iter().enumerate() {
         if let Some(action) = Action::of(event) {
             let id = id_of(event);
             if let Some(key) = action.result_key(id) {
@@ -190,7 +190,7 @@ pub(super) fn entries(events: &[Bytes]) -> Vec<Entry> {
                 children.insert(id, entries.len());
             }
             entries.push(Entry {
-                place,
+                index,
                 id,
                 action,
                 end: None,
@@ -213,7 +213,7 @@ pub(super) fn entries(events: &[Bytes]) -> Vec<Entry> {
             _ => continue,
         };
         if let Some(entry) = entry {
-            entries[entry].end = Some(End { place, has_failed });
+            entries[entry].end = Some(End { index, has_failed });
         }
     }
     entries

@@ -8,8 +8,6 @@ use super::actions::{WorkKind, entries};
 use super::failures;
 use super::plan::{self, Repeat};
 use super::steps::{self, Step, StepOutcome};
-use crate::FeatureLevel;
-use crate::command::Undo;
 use crate::history::failure::mentions;
 use crate::history::read::final_failure;
 use crate::instance::Status;
@@ -69,17 +67,17 @@ impl Advice {
 
 /// Returns the advice for an instance; `None` unless it has failed.
 #[must_use]
-pub fn advise(subject: &Subject, level: FeatureLevel) -> Option<Advice> {
+pub fn advise(subject: &Subject) -> Option<Advice> {
     if subject.status != Status::Failed {
         return None;
     }
     let events = &subject.events;
-    let undone = failures::undone(events, Undo::UnhandledFailures, level, None);
+    let undone = failures::undone(events, None);
     let entries = entries(events);
     let steps = steps::of_entries(events, &entries);
-    let end = |step: &Step| step.end.map(|it| it.place);
+    let end = |step: &Step| step.end.map(|it| it.index);
     let later = |step: &Step| -> Vec<Repeat> {
-        let later = entries.iter().filter(|it| Some(it.place) > end(step));
+        let later = entries.iter().filter(|it| Some(it.index) > end(step));
         let later = plan::repeats(later, &steps).into_iter();
         later.map(|(_, repeat)| repeat).collect()
     };
@@ -89,14 +87,14 @@ pub fn advise(subject: &Subject, level: FeatureLevel) -> Option<Advice> {
         is_cause,
     };
     let failed = steps.iter().filter(|it| it.outcome == StepOutcome::Failed);
-    let is_removed = |step: &Step| end(step).is_some_and(|it| undone.places.contains(&it));
+    let is_removed = |step: &Step| end(step).is_some_and(|it| undone.indexes.contains(&it));
     Some(match failed.clone().find(|it| end(it) == undone.named) {
         Some(named) if !is_removed(named) => from_call(named, true),
         Some(named) if undone.is_doubtful => Advice::RewindOrFromCall {
             failed: named.clone(),
             later: later(named),
         },
-        _ if !undone.places.is_empty() => {
+        _ if !undone.indexes.is_empty() => {
             let is_in_last_turn = |it: &Repeat| undone.last_turn.binary_search(&it.place).is_ok();
             let last = failed.filter(|it| is_removed(it)).max_by_key(|it| end(it));
             let last = last.map(|step| {
@@ -177,44 +175,40 @@ impl ParentCall {
 
 /// Returns the last call of `child` in the history of its parent; `None` if there is none.
 #[must_use]
-pub fn parent_call(
-    parent: &Subject,
-    child: &InstanceId,
-    level: FeatureLevel,
-) -> Option<ParentCall> {
+pub fn parent_call(parent: &Subject, child: &InstanceId) -> Option<ParentCall> {
     let events = &parent.events;
     let entries = entries(events);
     let entry = entries.iter().rfind(|it| {
         it.action.kind == WorkKind::Child && it.action.target.as_deref() == Some(child.as_str())
     })?;
     let mut steps = steps::of_entries(events, &entries).into_iter();
-    let step = steps.find(|it| it.attempts.contains(&entry.place))?;
+    let step = steps.find(|it| it.attempts.contains(&entry.index))?;
     let (is_live, has_failed) = (
         !parent.status.is_terminal(),
         parent.status == Status::Failed,
     );
-    let is_undone = |place| {
-        let undone = failures::undone(events, Undo::UnhandledFailures, level, None);
-        undone.places.contains(&place)
+    let is_undone = |index| {
+        let undone = failures::undone(events, None);
+        undone.indexes.contains(&index)
     };
     let state = match entry.end {
         None if is_live => ParentCallState::Awaited,
         None if has_failed => ParentCallState::Unhandled,
         None => ParentCallState::Abandoned,
         Some(end) if !end.has_failed => ParentCallState::Succeeded,
-        Some(end) if has_failed && is_undone(end.place) => ParentCallState::Unhandled,
-        Some(end) if is_live && failures::is_backing_off(events, end.place) => {
+        Some(end) if has_failed && is_undone(end.index) => ParentCallState::Unhandled,
+        Some(end) if is_live && failures::is_backing_off(events, end.index) => {
             ParentCallState::Retrying
         }
-        Some(end) if has_recovered(parent, end.place, level) => ParentCallState::Recovered,
+        Some(end) if has_recovered(parent, end.index) => ParentCallState::Recovered,
         Some(_) => ParentCallState::Handled,
     };
     Some(ParentCall { step, state })
 }
 
-/// Returns whether an instance has failed, and its repair does not go back to the handled failure at this place.
-fn has_recovered(subject: &Subject, failure: usize, level: FeatureLevel) -> bool {
-    match advise(subject, level) {
+/// Returns whether an instance has failed, and its repair does not go back to the handled failure at this index.
+fn has_recovered(subject: &Subject, failure: usize) -> bool {
+    match advise(subject) {
         None | Some(Advice::FixCode) => false,
         Some(Advice::Rewind) => true,
         Some(

@@ -5,7 +5,7 @@ use crate::history::read::final_failure;
 
 /// The task that the final error names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Blame {
+pub(crate) struct Blame {
     pub(super) task_id: i32,
     pub(super) path: Path,
 }
@@ -27,7 +27,7 @@ pub(super) enum Path {
 ///
 /// Source: they write `Task 'Charge' (#3) failed with an unhandled exception: …`. Further texts of this form in the same message are
 /// about tasks of a child.
-pub(super) fn of_concurrent(end: &[u8]) -> Option<Blame> {
+pub(crate) fn of_concurrent(end: &[u8]) -> Option<Blame> {
     let (_, task_id) = find(&String::from_utf8_lossy(end), "(#", ") failed")?;
     Some(Blame {
         task_id,

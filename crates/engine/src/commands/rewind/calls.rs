@@ -14,7 +14,6 @@
 //! orchestration has no turn meanwhile, so that its later operations cannot overtake a call that is sent again.
 
 use bytes::Bytes;
-use longhaul_types::Feature;
 
 use super::super::context::Context;
 use super::super::entity;
@@ -30,7 +29,7 @@ pub(super) fn resume(
     key: &InstanceKey,
     call: CheckedCall,
 ) -> Result<(), TableFault> {
-    if !context.has(Feature::RewindRepeatsNothing) {
+    if context.legacy().resends_open_calls() {
         send(context, key, call);
         return Ok(());
     }

@@ -15,12 +15,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, InstanceId};
+use longhaul_types::InstanceId;
 
 use super::super::context::Context;
 use super::super::{create, delivery, descendants, ending, terminate};
 use super::late;
-use crate::FeatureLevel;
 use crate::history::read::{ChildCreated, Stored, failure_of, read};
 use crate::instance::{Instance, ParentLink, Status};
 use crate::key::InstanceKey;
@@ -40,15 +39,13 @@ pub(super) enum Reaction {
 
 impl Reaction {
     /// Returns the reaction of a child with this status. `failed` and `reopen` are the fields of [`RewindChild`].
-    pub(super) fn of(status: Status, failed: bool, reopen: bool, level: FeatureLevel) -> Self {
+    pub(super) fn of(status: Status, failed: bool, reopen: bool) -> Self {
         match status {
             Status::Failed => Self::Rewind,
             Status::Terminated if reopen => Self::Rewind,
             Status::Pending | Status::Running | Status::Suspended => Self::Continue,
-            Status::Completed if level.has(Feature::RewindKeepsCompletedChildren) => {
-                Self::ReportEnd
-            }
-            Status::Completed | Status::Terminated | Status::Canceled => match failed {
+            Status::Completed => Self::ReportEnd,
+            Status::Terminated | Status::Canceled => match failed {
                 true => Self::StartAgain,
                 false => Self::ReportEnd,
             },
@@ -62,12 +59,13 @@ pub(crate) fn follow_parent(
     key: &InstanceKey,
     mut child: RewindChild,
 ) -> Result<(), TableFault> {
-    let level = context.tables.partition().level;
+    let legacy = context.legacy();
     let parent = child.creation.parent.clone().expect("a child has a parent");
     let Some(existing) = context.tables.instance(key)? else {
         return create::insert(context, key.clone(), child.creation);
     };
-    if !is_meant(existing, &child, &parent, level) {
+    let may_be_owned = child.failed && !legacy.finds_children_only_by_link();
+    if !is_meant(existing, &child, &parent, may_be_owned) {
         return delivery::start_child(context, key.clone(), child.creation, &parent);
     }
     if child.reopen {
@@ -76,12 +74,15 @@ pub(crate) fn follow_parent(
     }
     let existing = context.tables.instance(key)?.expect("just seen");
     let status = existing.status;
+    if legacy.restarts_completed_children() && status == Status::Completed && child.failed {
+        return delivery::start_child(context, key.clone(), child.creation, &parent);
+    }
     let options = RewindOptions {
         reopen: child.reopen,
         drop_kept_events: child.drop_kept_events,
         ..RewindOptions::default()
     };
-    match Reaction::of(status, child.failed, child.reopen, level) {
+    match Reaction::of(status, child.failed, child.reopen) {
         Reaction::Rewind if existing.never_ran() => {
             // The parent's history may lack the input.
             child.creation.input.clone_from(&existing.input);
@@ -105,12 +106,13 @@ pub(crate) fn follow_parent(
     }
 }
 
-/// Returns whether the instance is the child that the message is for.
+/// Returns whether the instance is the child that the message is for. If the parent's history shows that it `may_be_owned`, its link
+/// may be out of date.
 fn is_meant(
     existing: &Instance,
     child: &RewindChild,
     parent: &ParentLink,
-    level: FeatureLevel,
+    may_be_owned: bool,
 ) -> bool {
     let is_unrelated = |link: &ParentLink| {
         let kinship = parent
@@ -124,8 +126,7 @@ fn is_meant(
     };
     let task_id = child.previous_task_id.unwrap_or(parent.task_id);
     let is_linked = link.execution == child.previous && link.task_id == task_id;
-    let is_owned = level.has(Feature::RewindKeepsCompletedChildren)
-        && child.failed
+    let is_owned = may_be_owned
         && existing.name == child.creation.name
         // Otherwise another action of the same rewind has taken it.
         && link.execution != parent.execution;
@@ -138,10 +139,8 @@ pub(super) struct Calls {
     calls: Vec<Call>,
     /// The last call with each action id, as an index into `calls`.
     by_action: BTreeMap<i32, usize>,
-    /// For each instance id, the last call that was not refused. The instance stems from that call.
+    /// For each instance id, the last call that was not rejected. The instance stems from that call.
     by_instance: BTreeMap<InstanceId, usize>,
-    /// Place of the last ExecutionRewound.
-    rewound: Option<usize>,
 }
 
 struct Call {
@@ -151,16 +150,16 @@ struct Call {
 
 #[derive(Clone, Copy)]
 enum Failure {
-    /// The child has failed, with the event at this place.
-    OfChild(usize),
+    /// The child has failed.
+    OfChild,
     /// No child was started, because a live instance had the id.
-    Refusal,
+    Rejection,
 }
 
 impl Calls {
     pub(super) fn of(events: &[Bytes]) -> Self {
         let mut all = Self::default();
-        for (place, event) in events.iter().enumerate() {
+        for event in events {
             match read(event) {
                 Stored::ChildCreated(child) => {
                     all.by_action.insert(child.id, all.calls.len());
@@ -171,21 +170,20 @@ impl Calls {
                 }
                 Stored::ChildFailed(id) => {
                     if let Some(call) = all.by_action.get(&id).map(|at| &mut all.calls[*at]) {
-                        let is_refusal = failure_of(event)
-                            .is_some_and(|it| delivery::is_refusal_of(&call.child.instance, &it));
-                        call.failure = Some(if is_refusal {
-                            Failure::Refusal
+                        let is_rejection = failure_of(event)
+                            .is_some_and(|it| delivery::is_rejection_of(&call.child.instance, &it));
+                        call.failure = Some(if is_rejection {
+                            Failure::Rejection
                         } else {
-                            Failure::OfChild(place)
+                            Failure::OfChild
                         });
                     }
                 }
-                Stored::Rewound => all.rewound = Some(place),
                 _ => {}
             }
         }
         let started = all.calls.iter().enumerate();
-        let started = started.filter(|(_, call)| !matches!(call.failure, Some(Failure::Refusal)));
+        let started = started.filter(|(_, call)| !matches!(call.failure, Some(Failure::Rejection)));
         all.by_instance = started
             .map(|(at, call)| (call.child.instance.clone(), at))
             .collect();
@@ -200,14 +198,5 @@ impl Calls {
             origin.failure.is_some()
                 && (&it.name, &it.version, &it.input) == (&child.name, &child.version, &child.input)
         })
-    }
-
-    /// Returns whether the call has failed, and the link of its child names this action of the current execution.
-    pub(super) fn is_linked(&self, child: &ChildCreated) -> bool {
-        let failure = self
-            .by_action
-            .get(&child.id)
-            .and_then(|at| self.calls[*at].failure);
-        matches!(failure, Some(Failure::OfChild(place)) if Some(place) > self.rewound)
     }
 }

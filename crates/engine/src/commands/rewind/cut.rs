@@ -21,18 +21,17 @@ use super::failures::{self, Undone};
 use super::steps::{StepOutcome, steps};
 use super::withdrawn;
 use crate::FeatureLevel;
-use crate::command::Undo;
 use crate::history::classic::{ToEntity, to_entity};
 use crate::history::read::{Stored, id_of, is_termination, open_suspensions, read};
 use crate::history::steps::is_step;
 use crate::instance::Status;
 use crate::rewind::{FromStep, Obstacle, RewindOptions};
 
-/// The part of a history that a rewind removes. A place is the index of an event.
+/// The part of a history that a rewind removes.
 #[derive(Debug, Default)]
-pub(super) struct Cut {
-    /// All places, except for those that [`super::past::Past`] removes with the end.
-    pub(super) places: BTreeSet<usize>,
+pub(crate) struct Cut {
+    /// All indexes, except for those that [`super::past::Past`] removes with the end.
+    pub(crate) indexes: BTreeSet<usize>,
     /// The unhandled failures among them.
     pub(super) failures: Undone,
     /// The event that began the chosen step.
@@ -42,7 +41,7 @@ pub(super) struct Cut {
     /// The decisions of the last turn that are removed because they may depend on a failure, or on the end.
     pub(super) last_turn: BTreeSet<usize>,
     /// The actions that do not take effect again if the replay repeats them: see [`withdrawn`].
-    pub(super) withdrawn: BTreeSet<usize>,
+    pub(crate) withdrawn: BTreeSet<usize>,
     /// The external events that are removed.
     pub(super) dropped_events: Vec<usize>,
 }
@@ -53,7 +52,7 @@ struct Start {
     request: usize,
     /// The events that are removed for it to run again.
     own: Vec<usize>,
-    /// The decisions from this place on are removed.
+    /// The decisions from this index on are removed.
     later: usize,
     /// Whether it is a single call that has failed.
     is_failed_call: bool,
@@ -80,8 +79,20 @@ impl Cut {
     pub(super) fn of(
         events: &[Bytes],
         status: Status,
-        (options, undo): (&RewindOptions, Undo),
+        options: &RewindOptions,
         level: FeatureLevel,
+    ) -> Result<Self, Obstacle> {
+        let failures = |horizon| failures::undone(events, horizon);
+        Self::with_failures(events, status, options, level, failures)
+    }
+
+    /// Does the same with another function in the role of [`failures::undone`].
+    pub(crate) fn with_failures(
+        events: &[Bytes],
+        status: Status,
+        options: &RewindOptions,
+        level: FeatureLevel,
+        failures: impl FnOnce(Option<usize>) -> Undone,
     ) -> Result<Self, Obstacle> {
         let from = options.from.as_ref();
         let start = from.map(|it| Start::find(events, it)).transpose()?;
@@ -90,14 +101,14 @@ impl Cut {
         if status == Status::Failed {
             let is_single = from.is_some_and(|it| it.call.is_some());
             let horizon = start.as_ref().filter(|_| is_single).map(|it| it.later);
-            cut.failures = failures::undone(events, undo, level, horizon);
-            cut.places.clone_from(&cut.failures.places);
+            cut.failures = failures(horizon);
+            cut.indexes.clone_from(&cut.failures.indexes);
         }
         cut.last_turn.extend(&cut.failures.last_turn);
         let removes_steps_after_end = level.has(Feature::RewindRemovesStepsAfterEnd);
         if removes_steps_after_end {
             cut.last_turn.extend(steps_after_end(events));
-            cut.places.extend(&cut.last_turn);
+            cut.indexes.extend(&cut.last_turn);
         }
         let mut last_turn = Vec::from_iter(cut.last_turn.iter().copied());
         if let Some(start) = start {
@@ -106,44 +117,40 @@ impl Cut {
             cut.later = later
                 .filter(|it| removed.takes(read(&events[*it])))
                 .collect();
-            cut.places.extend(cut.later.iter().chain(&start.own));
+            cut.indexes.extend(cut.later.iter().chain(&start.own));
             cut.start = Some(start.request);
             if !start.is_failed_call {
                 last_turn.retain(|it| !cut.later.contains(it) && *it != start.request);
             }
             if from.is_some_and(|it| it.drop_events) {
                 cut.dropped_events = cut.events_after(events, start.request);
-                cut.places.extend(&cut.dropped_events);
+                cut.indexes.extend(&cut.dropped_events);
             }
         }
-        if level.has(Feature::RewindRepeatsNothing) {
-            cut.withdrawn = withdrawn::select(events, last_turn);
-        }
-        if level.has(Feature::RewindEndsSuspension) || options.reopen {
-            // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
-            cut.places.extend(open_suspensions(events));
-        }
+        cut.withdrawn = withdrawn::select(events, last_turn);
+        // The new execution is running. An SDK that saw it as suspended would ignore its later steps, and ask for them in every turn.
+        cut.indexes.extend(open_suspensions(events));
         // An instance can fail in the turn in which it gets a termination, which would end it again in the replay.
         if options.reopen || removes_steps_after_end {
             let terminations = (0..events.len()).filter(|it| is_termination(&events[*it]));
-            cut.places.extend(terminations);
+            cut.indexes.extend(terminations);
         }
         Ok(cut)
     }
 
-    /// Returns the places of the external events after `request`, except for those on which a remaining decision may depend.
+    /// Returns the indexes of the external events after `request`, except for those on which a remaining decision may depend.
     fn events_after(&self, events: &[Bytes], request: usize) -> Vec<usize> {
         let mut decisions = Decisions::default();
         let mut found = Vec::new();
-        for (place, event) in events.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             let stored = read(event);
-            if is_step(&stored) && !self.places.contains(&place) {
+            if is_step(&stored) && !self.indexes.contains(&index) {
                 found.clear();
             }
             let is_raised = matches!(stored, Stored::Raised(_));
             let is_reply = decisions.takes(stored);
-            if is_raised && !is_reply && place > request {
-                found.push(place);
+            if is_raised && !is_reply && index > request {
+                found.push(index);
             }
         }
         found
@@ -168,7 +175,7 @@ impl Start {
         let last = calls.last().ok_or(Obstacle::NoSuchStep)?.call.get();
         let step = calls.iter().find(|it| it.call == call);
         let step = step.ok_or(Obstacle::NoSuchCall { calls: last })?;
-        let (request, end) = (step.last_attempt(), step.end.map(|it| it.place));
+        let (request, end) = (step.last_attempt(), step.end.map(|it| it.index));
         let is_failed_call = step.outcome == StepOutcome::Failed;
         // A child that has failed is rewound, so that its steps keep their results.
         let repeats_request = !(is_failed_call && step.kind == WorkKind::Child);
@@ -184,7 +191,7 @@ impl Start {
     }
 }
 
-/// Returns the places of the steps that the worker has decided after the end of the execution. The end has used up an action id, so
+/// Returns the indexes of the steps that the worker has decided after the end of the execution. The end has used up an action id, so
 /// a replay without it would give these steps other ids, if it reaches them at all.
 ///
 /// ```text
@@ -195,12 +202,12 @@ fn steps_after_end(events: &[Bytes]) -> Vec<usize> {
     let last_turn = Vec::from_iter(backwards.take_while(|(_, it)| *it != Stored::TurnStarted));
     let end = last_turn.iter().find(|(_, it)| *it == Stored::Completed);
     // An end without a worker has no action id.
-    let Some(end @ 0..) = end.map(|(place, _)| id_of(&events[*place])) else {
+    let Some(end @ 0..) = end.map(|(index, _)| id_of(&events[*index])) else {
         return Vec::new();
     };
     let steps = last_turn.iter().filter(|(_, it)| is_step(it));
-    let places = steps.map(|(place, _)| *place);
-    places.filter(|it| id_of(&events[*it]) > end).collect()
+    let indexes = steps.map(|(index, _)| *index);
+    indexes.filter(|it| id_of(&events[*it]) > end).collect()
 }
 
 /// Returns the name of the activity or child that an event begins.

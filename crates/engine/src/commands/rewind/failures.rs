@@ -15,69 +15,80 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, InstanceId, Timestamp};
+use longhaul_types::{InstanceId, Timestamp};
 
 use super::blame::{self, Blame, Path};
 use super::renumber::Renumbering;
-use crate::FeatureLevel;
-use crate::command::Undo;
 use crate::history::read::{Stored, read, time_of};
 
-/// Returns the level whose rules join attempts to steps. Commands in the log name steps by their numbers, so it must stay the same.
-fn step_rules() -> FeatureLevel {
-    FeatureLevel::of_protocol(Feature::RewindOptions.protocol())
+/// The ways in which attempts are matched with failures, and the final error with a task.
+#[derive(Clone, Copy)]
+pub(crate) struct Heuristics {
+    /// Whether timers are matched with the failures that they follow.
+    pub(crate) follows_timers: bool,
+    /// Whether the attempts of a child must have the same name, besides the same id.
+    pub(crate) compares_child_names: bool,
+    /// Whether an attempt with an empty input can follow one without an input.
+    pub(crate) knows_empty_inputs: bool,
+    /// Reads the task that an ExecutionCompleted event names.
+    pub(crate) blame: fn(&[u8]) -> Option<Blame>,
+}
+
+impl Heuristics {
+    /// The heuristics of today's rewinds. They also join attempts to steps, which commands in the log name by their numbers, so a
+    /// change needs a [`longhaul_types::Feature`], and must leave the result of [`retries`] as it is.
+    pub(crate) const CURRENT: Self = Self {
+        follows_timers: true,
+        compares_child_names: true,
+        knows_empty_inputs: true,
+        blame: blame::of_any,
+    };
+
+    /// Returns what [`undone`] finds with these heuristics.
+    pub(crate) fn undone(self, events: &[Bytes], horizon: Option<usize>) -> Undone {
+        let mut analysis = Analysis::of(events, self);
+        analysis.find_last_timers();
+        let blame = analysis.end.and_then(|end| (self.blame)(&events[end]));
+        analysis.unhandled_failures(blame, horizon)
+    }
+}
+
+impl Default for Heuristics {
+    fn default() -> Self {
+        Self::CURRENT
+    }
 }
 
 /// The failures that a rewind removes from a history.
 #[derive(Debug, Default)]
-pub(super) struct Undone {
+pub(crate) struct Undone {
     /// Indexes of the events. ExecutionCompleted is not among them, because it is always removed.
-    pub(super) places: BTreeSet<usize>,
-    pub(super) renumbering: Renumbering,
-    /// The places among them that the last turn has decided.
-    pub(super) last_turn: Vec<usize>,
-    /// Place of the failure that the final error names, whether or not it is removed.
-    pub(super) named: Option<usize>,
+    pub(crate) indexes: BTreeSet<usize>,
+    pub(crate) renumbering: Renumbering,
+    /// The indexes among them that the last turn has decided.
+    pub(crate) last_turn: Vec<usize>,
+    /// Index of the failure that the final error names, whether or not it is removed.
+    pub(crate) named: Option<usize>,
     /// Whether that failure is removed although later decisions, which stay, may be reactions to it.
-    pub(super) is_doubtful: bool,
+    pub(crate) is_doubtful: bool,
 }
 
-/// Returns the failures to remove, with their requests. Decisions after the place `horizon` are about to be removed, so they do not
+/// Returns the failures to remove, with their requests. Decisions after the index `horizon` are about to be removed, so they do not
 /// keep a failure in the history.
-pub(super) fn undone(
-    events: &[Bytes],
-    undo: Undo,
-    level: FeatureLevel,
-    horizon: Option<usize>,
-) -> Undone {
-    let mut analysis = Analysis::of(events, level);
-    match undo {
-        Undo::EveryFailure => Undone {
-            places: analysis.every_failure(),
-            ..Undone::default()
-        },
-        Undo::UnhandledFailures => {
-            analysis.find_last_timers();
-            let blame = match level.has(Feature::RewindRepeatsNothing) {
-                true => blame::of_any,
-                false => blame::of_concurrent,
-            };
-            let blame = analysis.end.and_then(|end| blame(&events[end]));
-            analysis.unhandled_failures(blame, horizon)
-        }
-    }
+pub(super) fn undone(events: &[Bytes], horizon: Option<usize>) -> Undone {
+    Heuristics::CURRENT.undone(events, horizon)
 }
 
-/// Returns the places of all further attempts, each with the place of the failure that it follows.
+/// Returns the indexes of all further attempts, each with the index of the failure that it follows.
 pub(super) fn retries(events: &[Bytes]) -> BTreeMap<usize, usize> {
-    Analysis::of(events, step_rules()).retries
+    Analysis::of(events, Heuristics::CURRENT).retries
 }
 
-/// Returns whether the failure at this place was followed by a timer that has not fired, as in a retry policy.
-pub(super) fn is_backing_off(events: &[Bytes], place: usize) -> bool {
-    let analysis = Analysis::of(events, step_rules());
+/// Returns whether the failure at this index was followed by a timer that has not fired, as in a retry policy.
+pub(super) fn is_backing_off(events: &[Bytes], index: usize) -> bool {
+    let analysis = Analysis::of(events, Heuristics::CURRENT);
     let mut waiting = analysis.waiting.values();
-    waiting.any(|failed| analysis.failures[*failed].place == place)
+    waiting.any(|failed| analysis.failures[*failed].index == index)
 }
 
 /// Failures in a history, and the decisions that may depend on them.
@@ -89,20 +100,17 @@ struct Analysis {
     activities: BTreeMap<i32, Vec<(usize, Work)>>,
     /// Children by action id; the last one if an id was used again.
     children: BTreeMap<i32, Work>,
-    /// Places of calls of entities without a result, by request id.
+    /// Indexes of calls of entities without a result, by request id.
     calls: BTreeMap<Arc<str>, usize>,
     /// Failures that no other attempt has followed yet, as indexes into `failures`.
     untried: BTreeMap<Work, Vec<usize>>,
-    /// Places of the events that the current turn has decided.
+    /// Indexes of the events that the current turn has decided.
     decided: Vec<usize>,
     /// Whether the next turn is the first one after a rewind.
     rewound: bool,
-    /// Place of ExecutionCompleted.
+    /// Index of ExecutionCompleted.
     end: Option<usize>,
-    /// Whether timers are matched with the failures that they follow.
-    follows_timers: bool,
-    /// Whether an attempt with an empty input can follow one without an input.
-    knows_empty_inputs: bool,
+    heuristics: Heuristics,
     turn_started_at: Option<Timestamp>,
     /// Failures of the current turn that no timer has followed yet, in order.
     without_timer: VecDeque<usize>,
@@ -117,17 +125,17 @@ struct Analysis {
 /// The timer that an orchestrator has created after a failure.
 struct RetryTimer {
     id: i32,
-    place: usize,
+    index: usize,
     /// Whether it was due when it was created.
     is_immediate: bool,
-    /// Place and turn of its TimerFired.
+    /// Index and turn of its TimerFired.
     fired: Option<(usize, usize)>,
 }
 
 #[derive(Default)]
 struct Turn {
-    /// Place of its OrchestratorStarted.
-    place: usize,
+    /// Index of its OrchestratorStarted.
+    index: usize,
     /// Events that may have let the orchestrator continue.
     inputs: usize,
     /// Failures among them that another attempt followed.
@@ -140,9 +148,9 @@ struct Turn {
 }
 
 struct Failure {
-    place: usize,
+    index: usize,
     turn: usize,
-    /// Place of the TaskScheduled or EntityOperationCalled event that is removed with it.
+    /// Index of the TaskScheduled or EntityOperationCalled event that is removed with it.
     request: Option<usize>,
     /// Action id; absent for calls of entities.
     task_id: Option<i32>,
@@ -176,23 +184,22 @@ impl Turn {
 }
 
 impl Analysis {
-    fn of(events: &[Bytes], level: FeatureLevel) -> Self {
+    fn of(events: &[Bytes], heuristics: Heuristics) -> Self {
         let mut analysis = Self {
-            follows_timers: level.has(Feature::RewindAfterRetries),
-            knows_empty_inputs: level.has(Feature::RewindRepeatsNothing),
+            heuristics,
             ..Self::default()
         };
-        for (place, event) in events.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             let stored = read(event);
             if stored == Stored::TurnStarted {
                 analysis.turn_started_at = time_of(event);
             }
-            analysis.take(place, stored);
+            analysis.take(index, stored);
         }
         analysis
     }
 
-    fn take(&mut self, place: usize, event: Stored) {
+    fn take(&mut self, index: usize, event: Stored) {
         match event {
             Stored::TurnStarted => {
                 self.decided.clear();
@@ -201,13 +208,13 @@ impl Analysis {
                 // In the first turn after a rewind, the orchestrator continues because of the rewind.
                 let inputs = usize::from(std::mem::take(&mut self.rewound));
                 self.turns.push(Turn {
-                    place,
+                    index,
                     inputs,
                     ..Turn::default()
                 });
             }
             Stored::Rewound => self.rewound = true,
-            Stored::Completed => self.end = Some(place),
+            Stored::Completed => self.end = Some(index),
             Stored::TaskScheduled {
                 id,
                 name,
@@ -219,30 +226,29 @@ impl Analysis {
                     version,
                     input,
                 };
-                self.begins(place, &work);
-                self.activities.entry(id).or_default().push((place, work));
+                self.begins(index, &work);
+                self.activities.entry(id).or_default().push((index, work));
             }
             Stored::ChildCreated(child) => {
                 let work = Work::Child {
                     instance: child.instance,
-                    // Earlier levels compare only the id.
-                    name: if self.follows_timers {
+                    name: if self.heuristics.compares_child_names {
                         child.name
                     } else {
                         Default::default()
                     },
                 };
-                self.begins(place, &work);
+                self.begins(index, &work);
                 self.children.insert(child.id, work);
             }
             Stored::TimerCreated(id, due) => {
-                self.decided.push(place);
+                self.decided.push(index);
                 self.turn().timers += 1;
                 if let Some(failed) = self.without_timer.pop_front() {
                     self.waiting.insert(id, failed);
                     self.failures[failed].timer = Some(RetryTimer {
                         id,
-                        place,
+                        index,
                         is_immediate: Some(due) <= self.turn_started_at,
                         fired: None,
                     });
@@ -253,33 +259,33 @@ impl Analysis {
                 if let Some(failed) = self.waiting.remove(&id)
                     && let Some(timer) = &mut self.failures[failed].timer
                 {
-                    timer.fired = Some((place, self.turns.len() - 1));
+                    timer.fired = Some((index, self.turns.len() - 1));
                     self.resumed.extend((!timer.is_immediate).then_some(failed));
                 }
             }
             Stored::OperationCalled { request_id, .. } => {
-                self.calls.insert(request_id, place);
-                self.decides(place);
+                self.calls.insert(request_id, index);
+                self.decides(index);
             }
             Stored::OperationSignaled
             | Stored::LockRequested { .. }
             | Stored::Unlocked { .. }
-            | Stored::Sent { .. } => self.decides(place),
+            | Stored::Sent { .. } => self.decides(index),
             Stored::TaskCompleted(id) => {
                 self.scheduled(id);
                 self.turn().inputs += 1;
             }
             Stored::TaskFailed(id) => {
                 let (request, work) = self.scheduled(id).unzip();
-                self.fails(place, request, Some(id), work);
+                self.fails(index, request, Some(id), work);
             }
             Stored::ChildFailed(id) => {
                 let work = self.children.get(&id).cloned();
-                self.fails(place, None, Some(id), work);
+                self.fails(index, None, Some(id), work);
             }
             Stored::OperationFailed(request) => {
                 let call = self.calls.remove(&request);
-                self.fails(place, call, None, None);
+                self.fails(index, call, None, None);
             }
             Stored::Started { .. }
             | Stored::ChildCompleted(_)
@@ -297,25 +303,25 @@ impl Analysis {
         self.turns.last_mut().expect("just pushed if missing")
     }
 
-    fn decides(&mut self, place: usize) {
-        self.decided.push(place);
+    fn decides(&mut self, index: usize) {
+        self.decided.push(index);
         self.turn().decisions += 1;
     }
 
     /// Records an activity or a child. It is another attempt if the same work has failed before.
-    fn begins(&mut self, place: usize, work: &Work) {
+    fn begins(&mut self, index: usize, work: &Work) {
         let untried = self.untried.get_mut(work).filter(|_| work.is_identified());
         let Some(failed) = untried
             .and_then(Vec::pop)
             .or_else(|| self.take_resumed(work))
         else {
-            return self.decides(place);
+            return self.decides(index);
         };
-        self.decided.push(place);
+        self.decided.push(index);
         self.turn().attempts += 1;
         let failure = &mut self.failures[failed];
         failure.retried = true;
-        self.retries.insert(place, failure.place);
+        self.retries.insert(index, failure.index);
         self.turns[failure.turn].retried += 1;
     }
 
@@ -327,7 +333,7 @@ impl Analysis {
             !failure.retried
                 && failure.work.as_ref().is_some_and(|it| {
                     it.may_be_retried_by(work)
-                        || (self.knows_empty_inputs && *it == work.without_empty_input())
+                        || (self.heuristics.knows_empty_inputs && *it == work.without_empty_input())
                 })
         };
         let failed = self.resumed.remove(self.resumed.iter().position(is_alike)?);
@@ -377,7 +383,7 @@ impl Analysis {
 
     fn fails(
         &mut self,
-        place: usize,
+        index: usize,
         request: Option<usize>,
         task_id: Option<i32>,
         work: Option<Work>,
@@ -387,11 +393,11 @@ impl Analysis {
             let untried = self.untried.entry(work.clone()).or_default();
             untried.push(self.failures.len());
         }
-        if self.follows_timers && work.is_some() {
+        if self.heuristics.follows_timers && work.is_some() {
             self.without_timer.push_back(self.failures.len());
         }
         self.failures.push(Failure {
-            place,
+            index,
             turn: self.turns.len() - 1,
             request,
             task_id,
@@ -401,15 +407,8 @@ impl Analysis {
         });
     }
 
-    /// Returns the places of all failures and their requests, except for failed calls of entities.
-    fn every_failure(&self) -> BTreeSet<usize> {
-        let failures = self.failures.iter();
-        let failures = failures.filter(|failure| failure.task_id.is_some());
-        failures.flat_map(Failure::places).collect()
-    }
-
     fn unhandled_failures(&self, blame: Option<Blame>, horizon: Option<usize>) -> Undone {
-        let begun = |it: &Turn| horizon.is_none_or(|horizon| it.place <= horizon);
+        let begun = |it: &Turn| horizon.is_none_or(|horizon| it.index <= horizon);
         let earlier = &self.turns[..self.turns.partition_point(begun).saturating_sub(1)];
         let last_decision = earlier.iter().rposition(Turn::decides);
         let is_after_decisions = |it: &Failure| !it.retried && Some(it.turn) > last_decision;
@@ -430,31 +429,31 @@ impl Analysis {
         let is_beside_decisions = |it: &Failure| {
             overtaken.is_some_and(|(named, path)| {
                 let is_alike = !it.retried && !self.was_handled(it) && it.is_same_activity(named);
-                it.place == named.place || (path == Path::Concurrent && is_alike)
+                it.index == named.index || (path == Path::Concurrent && is_alike)
             })
         };
         let failures = self.failures.iter();
         let unhandled = failures.filter(|it| is_after_decisions(it) || is_beside_decisions(it));
-        let mut places: BTreeSet<usize> = unhandled.clone().flat_map(Failure::places).collect();
+        let mut indexes: BTreeSet<usize> = unhandled.clone().flat_map(Failure::indexes).collect();
         let timers = unhandled.filter_map(|failure| failure.timer.as_ref());
         let fired = timers.clone().filter_map(|timer| timer.fired);
-        places.extend(
+        indexes.extend(
             timers
                 .clone()
-                .map(|timer| timer.place)
-                .chain(fired.map(|(place, _)| place)),
+                .map(|timer| timer.index)
+                .chain(fired.map(|(index, _)| index)),
         );
         // Decisions of the last turn may be due to a failure, so all are removed. The orchestrator repeats the others.
-        let last_turn = match places.is_empty() {
+        let last_turn = match indexes.is_empty() {
             true => Vec::new(),
             false => self.decided.clone(),
         };
-        places.extend(&last_turn);
+        indexes.extend(&last_turn);
         Undone {
-            places,
+            indexes,
             renumbering: Renumbering(timers.map(|timer| timer.id).collect()),
             last_turn,
-            named: named.map(|(failure, _)| failure.place),
+            named: named.map(|(failure, _)| failure.index),
             is_doubtful: overtaken.is_some_and(|(_, path)| path != Path::Direct),
         }
     }
@@ -467,8 +466,8 @@ impl Analysis {
 }
 
 impl Failure {
-    fn places(&self) -> impl Iterator<Item = usize> {
-        [Some(self.place), self.request].into_iter().flatten()
+    fn indexes(&self) -> impl Iterator<Item = usize> {
+        [Some(self.index), self.request].into_iter().flatten()
     }
 
     /// Returns whether both are failures of one activity, with different inputs.

@@ -33,20 +33,12 @@ pub(super) const RESULTS_MAX: usize = 5_000;
 /// Bytes of the events of these results. The same holds for it.
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
-/// Returns whether an instance that has ended with this status keeps messages.
-pub(crate) fn are_kept(context: &Context<'_>, status: Status) -> bool {
-    context.has(match status {
-        Status::Failed => Feature::RewindKeepsCompletedChildren,
-        _ => Feature::RewindOptions,
-    })
-}
-
 /// Returns whether an instance that has ended with this status keeps external events.
 fn keeps_events(context: &Context<'_>, status: Status) -> bool {
-    context.has(match status {
-        Status::Failed => Feature::LateEvents,
-        _ => Feature::AcknowledgedEvents,
-    })
+    match status {
+        Status::Failed => !context.legacy().drops_late_events(),
+        _ => context.has(Feature::AcknowledgedEvents),
+    }
 }
 
 /// Returns whether the event is the result of an activity or a call that has succeeded.
@@ -85,7 +77,7 @@ pub(crate) fn arrive(
 ) -> Result<(), TableFault> {
     let instance = context.tables.instance(key)?.expect("it has ended");
     let (status, dialect) = (instance.status, instance.dialect);
-    if !are_kept(context, status) {
+    if context.legacy().drops_late_results(status) {
         return Ok(());
     }
     let is_kept = if keeps_events(context, status) && is_external(&message, dialect) {
@@ -157,7 +149,7 @@ fn visit_kept(
     Ok(())
 }
 
-/// The fate of the external events in the inbox of an instance that has ended.
+/// The handling of the external events in the inbox of an instance that has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Events {
     Keep,
@@ -165,7 +157,7 @@ pub(super) enum Events {
 }
 
 impl Events {
-    /// Returns their fate in a rewind with these options.
+    /// Returns their handling in a rewind with these options.
     pub(super) fn of(options: &RewindOptions) -> Self {
         match options.drops_late_events() {
             true => Self::Drop,
@@ -226,6 +218,11 @@ pub(super) fn start_again(
 
 /// Removes the messages that are not kept from the inbox of an instance that has just ended.
 pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let status = context.tables.instance(key)?.expect("it has ended").status;
+    if context.legacy().drops_late_results(status) {
+        blobs::bury_inbox(context, key, &[])?;
+        return queue::clear::<InboxMessage>(context.tables, key);
+    }
     let (kept, events) = take(context, key, Events::Keep)?;
     let instance = context.tables.instance_mut(key)?.expect("it has ended");
     instance.late_events = events;

@@ -11,12 +11,12 @@ use crate::entity::CriticalSection;
 use crate::history::classic::{ToEntity, to_entity};
 use crate::history::read::{ChildCreated, Stored, is_termination, read};
 
-/// Pending work and critical sections according to a history. A place is the index of an event in it.
+/// Pending work and critical sections according to a history.
 #[derive(Debug, Default)]
 pub(super) struct Past {
-    /// Place of ExecutionStarted, its timestamp and the scheduled start.
+    /// Index of ExecutionStarted, its timestamp and the scheduled start.
     started: Option<(usize, Timestamp, Option<Timestamp>)>,
-    /// Places of the events to remove. Their work is not pending, except for failed children, which are rewound.
+    /// Indexes of the events to remove. Their work is not pending, except for failed children, which are rewound.
     removed: BTreeSet<usize>,
     /// Activities without a result, by action id.
     pub(super) activities: BTreeMap<i32, Vec<Scheduled>>,
@@ -24,7 +24,7 @@ pub(super) struct Past {
     pub(super) timers: BTreeMap<i32, Timestamp>,
     /// Children without a result that stays, by action id, and whether the history has their failure.
     pub(super) children: BTreeMap<i32, (ChildCreated, bool)>,
-    /// Calls and lock requests without a result, with their places, by id of the request or the critical section.
+    /// Calls and lock requests without a result, with their indexes, by id of the request or the critical section.
     pub(super) requests: BTreeMap<Arc<str>, (usize, Request)>,
     /// Critical sections that the orchestrator is inside, by id, with the entities that are still locked.
     pub(super) sections: BTreeMap<Arc<str>, Vec<InstanceId>>,
@@ -37,7 +37,7 @@ pub(super) struct Past {
 /// An entity that was unlocked.
 #[derive(Debug)]
 struct Left {
-    place: usize,
+    index: usize,
     section: Arc<str>,
     target: String,
 }
@@ -45,8 +45,8 @@ struct Left {
 /// An activity without a result.
 #[derive(Debug)]
 pub(super) struct Scheduled {
-    /// Place of its TaskScheduled event.
-    pub(super) place: usize,
+    /// Index of its TaskScheduled event.
+    pub(super) index: usize,
     pub(super) name: Arc<str>,
     pub(super) version: Option<Arc<str>>,
 }
@@ -66,25 +66,25 @@ pub(super) enum Request {
 }
 
 impl Past {
-    /// Reads a history without the events at the places `undone`.
+    /// Reads a history without the events at the indexes `undone`.
     pub(super) fn of(events: &[Bytes], undone: BTreeSet<usize>) -> Self {
         let mut past = Self {
             removed: undone,
             ..Self::default()
         };
-        for (place, event) in events.iter().enumerate() {
+        for (index, event) in events.iter().enumerate() {
             // A termination without a worker has no turn of its own, so the unlocks before it do not belong to the end.
-            if is_termination(event) && past.removed.contains(&place) {
+            if is_termination(event) && past.removed.contains(&index) {
                 past.leave();
             }
-            past.take(place, read(event));
+            past.take(index, read(event));
         }
         past.leave();
         past
     }
 
-    fn take(&mut self, place: usize, event: Stored) {
-        if self.removed.contains(&place) {
+    fn take(&mut self, index: usize, event: Stored) {
+        if self.removed.contains(&index) {
             if let Stored::ChildFailed(id) = event
                 && let Some((_, failed)) = self.children.get_mut(&id)
             {
@@ -96,13 +96,13 @@ impl Past {
             Stored::Started {
                 at,
                 scheduled_start,
-            } => self.started = Some((place, at, scheduled_start)),
+            } => self.started = Some((index, at, scheduled_start)),
             Stored::TurnStarted => self.leave(),
             // SDKs unlock entities in the turn that ends the orchestration. The rewound orchestration does not end
             // there, so these events are removed, too.
             Stored::Completed => {
-                self.removed.insert(place);
-                let left = self.left.drain(..).map(|left| left.place);
+                self.removed.insert(index);
+                let left = self.left.drain(..).map(|left| left.index);
                 self.removed.extend(left);
             }
             Stored::TaskScheduled {
@@ -110,7 +110,7 @@ impl Past {
             } => {
                 let open = self.activities.entry(id).or_default();
                 open.push(Scheduled {
-                    place,
+                    index,
                     name,
                     version,
                 });
@@ -144,11 +144,11 @@ impl Past {
                     input,
                     target,
                 };
-                self.requests.insert(request_id, (place, call));
+                self.requests.insert(request_id, (index, call));
             }
             Stored::LockRequested { section, lock_set } => {
                 let lock = Request::Lock { lock_set };
-                self.requests.insert(section, (place, lock));
+                self.requests.insert(section, (index, lock));
             }
             Stored::OperationCompleted(id) | Stored::OperationFailed(id) => {
                 self.requests.remove(&id);
@@ -161,7 +161,7 @@ impl Past {
                 if target.starts_with('@')
                     && let Some(Ok(message)) = to_entity(&name, &input.unwrap_or_default())
                 {
-                    self.take_message(place, target, message);
+                    self.take_message(index, target, message);
                 }
             }
             // An external event is the result of a request if it has the request's id as its name.
@@ -171,7 +171,7 @@ impl Past {
                 }
             }
             Stored::Unlocked { section, target } => self.left.push(Left {
-                place,
+                index,
                 section,
                 target,
             }),
@@ -180,10 +180,10 @@ impl Past {
     }
 
     /// Takes a message to an entity that an older client has sent as an external event.
-    fn take_message(&mut self, place: usize, target: String, message: ToEntity) {
+    fn take_message(&mut self, index: usize, target: String, message: ToEntity) {
         match message {
             ToEntity::Released(released) => self.left.push(Left {
-                place,
+                index,
                 section: released.id.unwrap_or_default().into(),
                 target,
             }),
@@ -199,7 +199,7 @@ impl Past {
                         target,
                     },
                 };
-                self.requests.insert(asked.id.into(), (place, request));
+                self.requests.insert(asked.id.into(), (index, request));
             }
         }
     }
@@ -228,13 +228,13 @@ impl Past {
     pub(super) fn remove_activities_without_input(&mut self, events: &[Bytes]) {
         let lacks_input = |it: &mut Scheduled| {
             matches!(
-                read(&events[it.place]),
+                read(&events[it.index]),
                 Stored::TaskScheduled { input: None, .. }
             )
         };
         for open in self.activities.values_mut() {
             let removed = open.extract_if(.., lacks_input);
-            self.removed.extend(removed.map(|it| it.place));
+            self.removed.extend(removed.map(|it| it.index));
         }
     }
 
@@ -244,12 +244,12 @@ impl Past {
         events: &'a [Bytes],
         started: impl Fn(Timestamp, Option<Timestamp>) -> Bytes + 'a,
     ) -> impl Iterator<Item = Bytes> + 'a {
-        events.iter().enumerate().filter_map(move |(place, event)| {
-            if self.removed.contains(&place) {
+        events.iter().enumerate().filter_map(move |(index, event)| {
+            if self.removed.contains(&index) {
                 return None;
             }
             Some(match self.started {
-                Some((it, at, scheduled)) if it == place => started(at, scheduled),
+                Some((it, at, scheduled)) if it == index => started(at, scheduled),
                 _ => event.clone(),
             })
         })

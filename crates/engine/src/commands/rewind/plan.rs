@@ -5,18 +5,17 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{Feature, Timestamp};
+use longhaul_types::Timestamp;
 
 use super::actions::{Entry, WorkKind, entries};
 use super::children::Calls;
 use super::cut::{self, Cut};
-use super::fate::{CallState, PlannedChild};
 use super::late::Leftovers;
 use super::past::Past;
+use super::planned_child::{CallState, PlannedChild};
 use super::steps::{self, Step, StepOutcome};
 use crate::FeatureLevel;
 use crate::cause::Cause;
-use crate::command::Undo;
 use crate::history::read::{ChildCreated, Stored, read};
 use crate::instance::{ResultKey, Status};
 use crate::rewind::{Obstacle, RewindOptions, Subject};
@@ -99,10 +98,10 @@ pub struct OverdueTimer {
     pub due: Timestamp,
 }
 
-/// Returns what a rewind at the time `now` does in a partition that follows the rules of `level`.
+/// Returns what a rewind at the time `now` does in a partition at `level`, which is the baseline or higher.
 ///
 /// # Errors
-/// The [`Obstacle`] with which the rewind is refused. [`RewindOptions::if_execution`] is not checked.
+/// The [`Obstacle`] with which the rewind is rejected. [`RewindOptions::if_execution`] is not checked.
 pub fn plan(
     subject: &Subject,
     options: &RewindOptions,
@@ -111,8 +110,8 @@ pub fn plan(
 ) -> Result<RewindPlan, Obstacle> {
     let (events, status) = (&subject.events, subject.status);
     cut::check(status, subject.leftovers.never_ran, options)?;
-    let cut = Cut::of(events, status, (options, Undo::UnhandledFailures), level)?;
-    let past = Past::of(events, cut.places.clone());
+    let cut = Cut::of(events, status, options, level)?;
+    let past = Past::of(events, cut.indexes.clone());
     let entries = entries(events);
     let steps = steps::of_entries(events, &entries);
     let dropped = cut.dropped_events.iter();
@@ -123,13 +122,13 @@ pub fn plan(
             .collect(),
         runs_nothing: status == Status::Failed
             && cut.start.is_none()
-            && cut.failures.places.is_empty(),
+            && cut.failures.indexes.is_empty(),
         ..RewindPlan::default()
     };
     let calls = Calls::of(events);
     let mut outlived = Outlived::of(&subject.leftovers);
     let is_affected = |it: &&Entry| {
-        cut.places.contains(&it.place) || it.end.is_none_or(|end| cut.places.contains(&end.place))
+        cut.indexes.contains(&it.index) || it.end.is_none_or(|end| cut.indexes.contains(&end.index))
     };
     let is_task = |it: &&Entry| matches!(it.action.kind, WorkKind::Activity | WorkKind::Child);
     let succeeded = entries
@@ -145,61 +144,56 @@ pub fn plan(
         if state == Some(Outliving::Succeeded) {
             repeat.before = Before::Succeeded;
         }
-        let is_removed = cut.places.contains(&entry.place);
+        let is_removed = cut.indexes.contains(&entry.index);
         repeat.condition = match (is_removed, entry.action.kind, state) {
             (true, kind, _) => {
                 let has_result = matches!(kind, WorkKind::Activity | WorkKind::EntityCall);
-                condition_of_removed(entry.place, &cut, !has_result || state.is_some())
+                condition_of_removed(entry.index, &cut, !has_result || state.is_some())
             }
             (false, WorkKind::Signal | WorkKind::SentEvent, _) => continue,
             (false, kind, Some(Outliving::Succeeded)) => {
                 plan.kept += usize::from(kind == WorkKind::Activity);
                 continue;
             }
-            (false, _, Some(Outliving::Running))
-                if level.has(Feature::RewindRepeatsNothing)
-                    || cut.failures.renumbering.new_id(entry.id) == entry.id =>
-            {
+            (false, _, Some(Outliving::Running)) => {
                 plan.running += 1;
                 continue;
             }
             (false, WorkKind::EntityCall, _) => Condition::IfUnsuccessful,
             (false, WorkKind::Activity | WorkKind::Child, _) => Condition::Always,
         };
-        let Stored::ChildCreated(child) = read(&events[entry.place]) else {
+        let Stored::ChildCreated(child) = read(&events[entry.index]) else {
             plan.repeats.push(repeat);
             continue;
         };
-        let needs_link = !level.has(Feature::RewindKeepsCompletedChildren);
         let call = match past.children.get(&child.id) {
-            _ if cut.withdrawn.contains(&entry.place) => CallState::Open,
+            _ if cut.withdrawn.contains(&entry.index) => CallState::Open,
             _ if is_removed => CallState::Removed,
             Some((awaited, _)) if *awaited != child => continue,
             None => continue,
             Some((_, false)) => CallState::Open,
             Some((_, true)) if !calls.has_failure_of(&child) => CallState::Displaced,
-            Some((_, true)) if needs_link && !calls.is_linked(&child) => CallState::Unrecognised,
             Some((_, true)) => CallState::Failed,
         };
         let follows_termination =
-            status == Status::Terminated && cut.withdrawn.contains(&entry.place);
+            status == Status::Terminated && cut.withdrawn.contains(&entry.index);
         let reopen = options.reopen && (!is_removed || follows_termination);
         plan.children
-            .push(planned_child(child, repeat, call, reopen, level));
+            .push(planned_child(child, repeat, call, reopen));
     }
     Ok(plan)
 }
 
 /// Returns what runs again if an instance with this history starts over.
 #[must_use]
-pub fn plan_restart(events: &[Bytes], level: FeatureLevel) -> RewindPlan {
+pub fn plan_restart(events: &[Bytes]) -> RewindPlan {
     let entries = entries(events);
     let steps = steps::of_entries(events, &entries);
     let mut plan = RewindPlan::default();
     for (entry, repeat) in repeats(entries.iter(), &steps) {
-        match read(&events[entry.place]) {
+        match read(&events[entry.index]) {
             Stored::ChildCreated(child) => {
-                let child = planned_child(child, repeat, CallState::Removed, false, level);
+                let child = planned_child(child, repeat, CallState::Removed, false);
                 plan.children.push(child);
             }
             _ => plan.repeats.push(repeat),
@@ -213,7 +207,6 @@ fn planned_child(
     repeat: Repeat,
     call: CallState,
     reopen: bool,
-    level: FeatureLevel,
 ) -> PlannedChild {
     PlannedChild {
         task_id: child.id,
@@ -224,7 +217,6 @@ fn planned_child(
         condition: repeat.condition,
         call,
         reopen,
-        level,
     }
 }
 
@@ -238,12 +230,12 @@ pub(super) fn repeats<'a>(
     let steps = BTreeMap::from_iter(attempts);
     let mut seen = BTreeSet::new();
     let described = entries.filter_map(|entry| {
-        let (step, action) = (steps.get(&entry.place), &entry.action);
+        let (step, action) = (steps.get(&entry.index), &entry.action);
         if step.is_some_and(|it| !seen.insert(it.last_attempt())) {
             return None;
         }
         let repeat = Repeat {
-            place: entry.place,
+            place: entry.index,
             task_id: entry.id,
             kind: action.kind,
             name: action.name.clone(),
@@ -264,11 +256,11 @@ pub(super) fn repeats<'a>(
 }
 
 /// `can_be_taken_over` tells whether the action's effect is known, or still to come.
-fn condition_of_removed(place: usize, cut: &Cut, can_be_taken_over: bool) -> Condition {
-    let is_later = cut.later.contains(&place) && cut.start != Some(place);
-    if cut.withdrawn.contains(&place) && can_be_taken_over {
+fn condition_of_removed(index: usize, cut: &Cut, can_be_taken_over: bool) -> Condition {
+    let is_later = cut.later.contains(&index) && cut.start != Some(index);
+    if cut.withdrawn.contains(&index) && can_be_taken_over {
         Condition::IfReachedLater
-    } else if is_later || cut.last_turn.contains(&place) {
+    } else if is_later || cut.last_turn.contains(&index) {
         Condition::IfReached
     } else {
         Condition::Always
@@ -308,9 +300,9 @@ impl Outlived {
 /// Returns the overdue timers that are armed again, and those that the replay creates again while its clock shows the old time. A
 /// timer that has fired since a removed result counts too, because it now wins the race that it lost.
 fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> Vec<OverdueTimer> {
-    let is_result = |place: &&usize| {
+    let is_result = |index: &&usize| {
         matches!(
-            read(&events[**place]),
+            read(&events[**index]),
             Stored::TaskCompleted(_)
                 | Stored::TaskFailed(_)
                 | Stored::ChildCompleted(_)
@@ -321,28 +313,28 @@ fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> V
         )
     };
     let since = cut
-        .places
+        .indexes
         .iter()
         .find(is_result)
         .map_or(events.len(), |it| *it);
-    let fired = (since..events.len()).filter(|it| !cut.places.contains(it));
+    let fired = (since..events.len()).filter(|it| !cut.indexes.contains(it));
     let fired = BTreeSet::from_iter(fired.filter_map(|it| match read(&events[it]) {
         Stored::TimerFired(id) => Some(id),
         _ => None,
     }));
     let mut is_beside_start = false;
-    let timers = events.iter().enumerate().filter_map(|(place, event)| {
+    let timers = events.iter().enumerate().filter_map(|(index, event)| {
         let stored = read(event);
         is_beside_start =
-            cut.start == Some(place) || (is_beside_start && stored != Stored::TurnStarted);
+            cut.start == Some(index) || (is_beside_start && stored != Stored::TurnStarted);
         let Stored::TimerCreated(id, due) = stored else {
             return None;
         };
-        let returns = match cut.places.contains(&place) {
-            true => is_beside_start || cut.last_turn.contains(&place),
-            false => past.timers.get(&id) == Some(&due) || (place < since && fired.contains(&id)),
+        let returns = match cut.indexes.contains(&index) {
+            true => is_beside_start || cut.last_turn.contains(&index),
+            false => past.timers.get(&id) == Some(&due) || (index < since && fired.contains(&id)),
         };
-        (returns && due <= now).then_some(OverdueTimer { place, due })
+        (returns && due <= now).then_some(OverdueTimer { place: index, due })
     });
     timers.collect()
 }

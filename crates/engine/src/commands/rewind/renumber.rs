@@ -21,7 +21,7 @@ const EVENT_ID: u32 = 1;
 
 /// The action ids that are no longer used.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Renumbering(pub(super) BTreeSet<i32>);
+pub(crate) struct Renumbering(pub(super) BTreeSet<i32>);
 
 impl Renumbering {
     pub(super) fn new_id(&self, old: i32) -> i32 {

@@ -68,15 +68,15 @@ pub(super) fn of_entries(events: &[Bytes], entries: &[Entry]) -> Vec<Step> {
     let retries = failures::retries(events);
     let mut steps: Vec<Step> = Vec::new();
     let mut calls = BTreeMap::<&str, NonZeroU32>::new();
-    // The step that each result belongs to, by the place of the result.
+    // The step that each result belongs to, by the index of the result.
     let mut by_end = BTreeMap::new();
     for entry in entries {
         let Entry { action, end, .. } = entry;
         if matches!(action.kind, WorkKind::Signal | WorkKind::SentEvent) {
             continue;
         }
-        let retried = retries.get(&entry.place).and_then(|it| by_end.get(it));
-        let index = retried.copied().unwrap_or_else(|| {
+        let retried = retries.get(&entry.index).and_then(|it| by_end.get(it));
+        let step_index = retried.copied().unwrap_or_else(|| {
             let call = calls.entry(&action.name);
             let call = call.and_modify(|it| *it = it.saturating_add(1));
             steps.push(Step {
@@ -90,14 +90,14 @@ pub(super) fn of_entries(events: &[Bytes], entries: &[Entry]) -> Vec<Step> {
             });
             steps.len() - 1
         });
-        let step = &mut steps[index];
-        step.attempts.push(entry.place);
+        let step = &mut steps[step_index];
+        step.attempts.push(entry.index);
         step.end = *end;
         (step.outcome, step.failure) = match end {
             None => (StepOutcome::Open, None),
             Some(end) if end.has_failed => {
-                by_end.insert(end.place, index);
-                let failure = failure_of(&events[end.place]);
+                by_end.insert(end.index, step_index);
+                let failure = failure_of(&events[end.index]);
                 (StepOutcome::Failed, failure.and_then(|it| Cause::of(&it)))
             }
             Some(_) => (StepOutcome::Succeeded, None),

@@ -10,7 +10,6 @@ use super::actions::{Entry, WorkKind, entries};
 use super::advice::{Advice, advise};
 use super::plan::{Before, Repeat, RewindPlan};
 use super::steps::Step;
-use crate::FeatureLevel;
 use crate::rewind::{FromStep, Subject};
 
 /// Actions that followed a failure, and may have undone earlier ones whose results a rewind keeps.
@@ -27,8 +26,8 @@ pub struct Compensation {
 impl Compensation {
     /// Returns the one that the plain rewind with this `plan` ignores, because it runs the failed step again and not the earlier ones.
     #[must_use]
-    pub fn ignored_by(subject: &Subject, plan: &RewindPlan, level: FeatureLevel) -> Option<Self> {
-        let advice = advise(subject, level)?;
+    pub fn ignored_by(subject: &Subject, plan: &RewindPlan) -> Option<Self> {
+        let advice = advise(subject)?;
         // The failure stays in the history, so the code does not get past it.
         if matches!(advice, Advice::FromCall { .. }) {
             return None;
@@ -38,8 +37,8 @@ impl Compensation {
 
     /// Returns the one with which a failed instance has reacted to the failure of a child. A rewind of the child ignores it.
     #[must_use]
-    pub fn for_child(parent: &Subject, level: FeatureLevel) -> Option<Self> {
-        let found = Self::of(parent, advise(parent, level)?);
+    pub fn for_child(parent: &Subject) -> Option<Self> {
+        let found = Self::of(parent, advise(parent)?);
         found.filter(|it| it.failed.kind == WorkKind::Child && !it.undoable.is_empty())
     }
 
@@ -67,27 +66,27 @@ pub struct Undoable {
     pub needs_restart: bool,
     /// Their names, in the order of the history.
     names: Vec<Arc<str>>,
-    /// Place of the first action of the error handling.
+    /// Index of the first action of the error handling.
     end: usize,
 }
 
 impl Undoable {
-    /// Finds those that precede the place `end`.
+    /// Finds those that precede the index `end`.
     #[must_use]
     pub fn before(events: &[Bytes], end: usize) -> Self {
         let mut entries = entries(events);
-        entries.retain(|it| it.place < end);
+        entries.retain(|it| it.index < end);
         let has_effect = |it: &&Entry| match it.action.kind {
             WorkKind::Signal | WorkKind::SentEvent => true,
             WorkKind::Activity | WorkKind::Child | WorkKind::EntityCall => {
                 it.end.is_none_or(|end| !end.has_failed)
             }
         };
-        let done = Vec::from_iter(entries.iter().filter(has_effect).map(|it| it.place));
+        let done = Vec::from_iter(entries.iter().filter(has_effect).map(|it| it.index));
         let start = match &entries[..] {
             [call, next, ..]
                 if call.action.kind == WorkKind::EntityCall
-                    && call.end.is_some_and(|it| it.place < next.place) =>
+                    && call.end.is_some_and(|it| it.index < next.index) =>
             {
                 Some(call)
             }
@@ -95,7 +94,7 @@ impl Undoable {
                 .iter()
                 .find(|it| matches!(it.action.kind, WorkKind::Activity | WorkKind::Child)),
         };
-        let start = start.filter(|it| done.last().is_some_and(|last| it.place <= *last));
+        let start = start.filter(|it| done.last().is_some_and(|last| it.index <= *last));
         Self {
             first: start.map(|it| FromStep {
                 // Without a number, the steps that ran in parallel with it run again, too.
@@ -104,7 +103,7 @@ impl Undoable {
             }),
             needs_restart: done
                 .first()
-                .is_some_and(|first| start.is_none_or(|it| *first < it.place)),
+                .is_some_and(|first| start.is_none_or(|it| *first < it.index)),
             names: entries
                 .iter()
                 .filter(has_effect)

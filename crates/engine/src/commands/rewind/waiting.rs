@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use longhaul_types::{ExecutionId, Feature, InstanceId, Timestamp};
+use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
 use super::super::context::Context;
 use super::super::{descendants, locks, timers};
@@ -31,18 +31,18 @@ pub(super) fn for_running_activities(
     events: &[Bytes],
     past: &mut Past,
 ) -> Result<(), TableFault> {
-    let renumbers = context.has(Feature::RewindRepeatsNothing);
+    let legacy = context.legacy();
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     let running = instance.activities.inline.values_mut();
     for activity in running.filter(|it| it.awaited_by == *old_execution) {
         let task_id = past.renumbering.new_id(activity.task_id);
-        if task_id != activity.task_id && !renumbers {
+        if task_id != activity.task_id && legacy.repeats_renumbered_activities() {
             continue;
         }
         let open = past.activities.entry(task_id).or_default();
         let scheduled = open
             .iter()
-            .position(|it| events[it.place] == activity.event)
+            .position(|it| events[it.index] == activity.event)
             // Source: clients may leave inputs out of the history. The event of the running activity has them.
             .or_else(|| open.iter().position(|it| it.name == activity.name));
         if let Some(scheduled) = scheduled {
@@ -64,12 +64,12 @@ pub(super) fn for_activities(
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     let execution = instance.execution.clone();
     let open = std::mem::take(&mut past.activities);
-    for (task_id, places) in open {
+    for (task_id, indexes) in open {
         for Scheduled {
-            place,
+            index,
             name,
             version,
-        } in places
+        } in indexes
         {
             if name.is_empty() {
                 let failed = nameless_activity(at, task_id);
@@ -87,7 +87,7 @@ pub(super) fn for_activities(
                 version,
                 execution: execution.clone(),
                 awaited_by: execution.clone(),
-                event: events[place].clone(),
+                event: events[index].clone(),
                 scheduled_at: at,
             };
             context.effects.push(Effect::ActivityReady {
@@ -116,17 +116,17 @@ pub(super) fn for_timers(
     let waiting = past.timers.iter().map(|(id, due)| (*due, *id));
     let mut waiting: Vec<(Timestamp, i32)> = waiting.collect();
     waiting.sort_unstable();
-    let mut place = 0;
+    let mut index = 0;
     for (fire_at, timer_id) in waiting {
         if fire_at <= at {
             let fired = timers::fired(at, execution.clone(), timer_id, fire_at);
             let inbox = &mut instance.inbox.head;
-            let later = inbox.range(place..);
-            place += later
+            let later = inbox.range(index..);
+            index += later
                 .take_while(|it| !late::is_event_after(it, fire_at))
                 .count();
-            inbox.insert(place, fired);
-            place += 1;
+            inbox.insert(index, fired);
+            index += 1;
             continue;
         }
         let seq = instance.next_seq();
@@ -146,14 +146,14 @@ pub(super) fn for_timers(
 
 /// Resumes pending calls and lock requests in their original order. If the execution `is_inside` a critical section,
 /// lock requests are postponed until it has its locks back.
-pub(super) fn for_answers(
+pub(super) fn for_requests(
     context: &mut Context<'_>,
     key: &InstanceKey,
     past: Past,
     is_inside: bool,
 ) -> Result<(), TableFault> {
     let mut requests: Vec<_> = past.requests.into_iter().collect();
-    requests.sort_unstable_by_key(|(_, (place, _))| *place);
+    requests.sort_unstable_by_key(|(_, (index, _))| *index);
     for (id, (_, request)) in requests {
         match request {
             Request::Call {
@@ -273,9 +273,7 @@ pub(super) fn for_children(
     (options, undo): (&RewindOptions, Undo),
 ) -> Result<(), TableFault> {
     let at = context.real;
-    let calls = context
-        .has(Feature::RewindKeepsCompletedChildren)
-        .then(|| Calls::of(events));
+    let (calls, legacy) = (Calls::of(events), context.legacy());
     let origin = descendants::origin_for_links(context, key)?;
     for (task_id, (child, failed)) in &past.children {
         let instance = context.tables.instance_mut(key)?.expect("being rewound");
@@ -325,7 +323,8 @@ pub(super) fn for_children(
             creation,
             previous: old_execution.clone(),
             previous_task_id: Some(past.renumbering.old_id(*task_id)).filter(|old| old != task_id),
-            failed: *failed && calls.as_ref().is_none_or(|it| it.has_failure_of(child)),
+            failed: *failed
+                && (calls.has_failure_of(child) || legacy.finds_children_only_by_link()),
             undo,
             reopen: options.reopen,
             drop_kept_events: options.drop_kept_events,

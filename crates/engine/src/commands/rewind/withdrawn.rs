@@ -58,10 +58,10 @@ pub(crate) enum Takeover {
     },
 }
 
-/// Returns those of the `places` that are actions, as far as they fit into the limits.
-pub(super) fn select(events: &[Bytes], places: Vec<usize>) -> BTreeSet<usize> {
+/// Returns those of the `indexes` that are actions, as far as they fit into the limits.
+pub(super) fn select(events: &[Bytes], indexes: Vec<usize>) -> BTreeSet<usize> {
     let mut bytes = 0;
-    let actions = places.into_iter();
+    let actions = indexes.into_iter();
     let actions = actions.filter(|it| Action::of(&events[*it]).is_some());
     let fitting = actions.take(RESULTS_MAX).take_while(|it| {
         bytes += events[*it].len();

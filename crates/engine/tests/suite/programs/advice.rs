@@ -7,7 +7,7 @@ use longhaul_engine::history::failure;
 use longhaul_engine::rewind::{
     self, Advice, Before, ChildFate, Condition, Repeat, RewindOptions, WorkKind,
 };
-use longhaul_engine::{FeatureLevel, InstanceView, Reply, Status};
+use longhaul_engine::{InstanceView, Reply, Status};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
 use proptest::collection::vec;
@@ -122,7 +122,7 @@ impl Player {
     /// Returns the options that a user picks. Where the advice offers a choice, the user knows whether the code has a handler.
     fn choose(&mut self, id: &str) -> (Advice, RewindOptions) {
         let subject = self.world.cluster.subject(id);
-        let advice = rewind::advise(&subject, FeatureLevel::CURRENT).expect("it has failed");
+        let advice = rewind::advise(&subject).expect("it has failed");
         let error = self
             .world
             .cluster
@@ -249,7 +249,7 @@ fn repair(case: &Case) -> Option<Advice> {
         .world
         .drain(case.choice.is_multiple_of(2).then_some(ROOT));
     player.world.mend();
-    let first_advice = rewind::advise(&player.world.cluster.subject(ROOT), FeatureLevel::CURRENT);
+    let first_advice = rewind::advise(&player.world.cluster.subject(ROOT));
     for _ in 0..2 * tasks {
         if player.status() == Status::Failed {
             let first = player.world.runs.len();

@@ -258,7 +258,7 @@ impl Tree {
         }
     }
 
-    /// An instance of a batch job may have been rewound by its parent meanwhile. Then this one is refused.
+    /// An instance of a batch job may have been rewound by its parent meanwhile. Then this one is rejected.
     fn rewind(&mut self, key: &InstanceKey) {
         let rewind = Command::Rewind {
             key: key.clone(),

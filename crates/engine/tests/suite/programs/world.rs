@@ -65,7 +65,6 @@ impl World {
         });
         programs.insert(ROOT.to_owned(), Rc::new(program));
         let mut cluster = Cluster::new(2);
-        cluster.set_level(longhaul_engine::FeatureLevel::CURRENT);
         assert_eq!(cluster.create(ROOT, ROOT), Reply::Done);
         Self {
             cluster,

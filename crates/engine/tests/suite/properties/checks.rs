@@ -10,7 +10,7 @@ use longhaul_engine::mem::MemTables;
 use longhaul_engine::{Command, FeatureLevel, InstanceKey, Reply, Status, invariants};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
-use longhaul_types::{Feature, Timestamp};
+use longhaul_types::Timestamp;
 
 use crate::support::{decode, decode_framed, kind_name};
 
@@ -20,7 +20,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
         before.partition.clock <= after.partition.clock,
         "time goes back"
     );
-    refusal_changes_nothing(before, after, &outcome.reply);
+    rejection_changes_nothing(before, after, &outcome.reply);
     let mut rows = 0;
     for (key, instance) in &after.instances {
         rows += instance.history.sealed as usize;
@@ -51,10 +51,10 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
     );
 }
 
-/// SYS-2: a stale answer or a refused request changes nothing but the time, and drops the requests that are too old at
+/// SYS-2: a stale answer or a rejected request changes nothing but the time, and drops the requests that are too old at
 /// that time.
-fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply) {
-    let refused = match reply {
+fn rejection_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply) {
+    let rejected = match reply {
         Reply::Moved => true,
         Reply::Done | Reply::Replaced | Reply::Received { .. } | Reply::Purged { .. } => false,
         Reply::NotFound
@@ -67,7 +67,7 @@ fn refusal_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply)
         | Reply::NotRaised(_)
         | Reply::Refused => true,
     };
-    if refused {
+    if rejected {
         let mut before = before.clone();
         before.partition.clock = after.partition.clock;
         before.partition.requests.forget(after.partition.clock);
@@ -125,11 +125,11 @@ fn late_events_are_kept(
         return;
     }
     let kept = events(new, 0);
-    let feature = match if is_rewound { old.status } else { new.status } {
-        Status::Failed => Feature::LateEvents,
-        _ => Feature::AcknowledgedEvents,
+    let since = match if is_rewound { old.status } else { new.status } {
+        Status::Failed => FeatureLevel::V0_5,
+        _ => FeatureLevel::V0_6,
     };
-    if !before.partition.level.has(feature) {
+    if before.partition.level < since {
         assert!(
             is_rewound || kept.is_empty(),
             "{key:?}: kept before the upgrade"
@@ -229,12 +229,12 @@ fn rewinding_removes_failures_alone(
         return;
     }
     let mut old_history = self::history(before, key);
-    if before.partition.level.has(Feature::RewindEndsSuspension) {
+    if before.partition.level >= FeatureLevel::V0_5 {
         drop_open_suspensions(&mut old_history);
     }
     // A failed instance loses a termination that came too late for it if it is reopened.
     let is_termination = |it: &HistoryEvent| kind_name(it) == "ExecutionTerminated";
-    if before.partition.level.has(Feature::RewindOptions) && !history.iter().any(is_termination) {
+    if before.partition.level >= FeatureLevel::V0_5 && !history.iter().any(is_termination) {
         old_history.retain(|it| !is_termination(it));
     }
     let (last, kept) = history.split_last().expect("not empty");
@@ -293,27 +293,27 @@ fn drop_open_suspensions(history: &mut Vec<HistoryEvent>) {
     history.append(&mut rest);
 }
 
-/// Returns the places of the timers that were created in the turn of a failure, as a retry policy does.
+/// Returns the indexes of the timers that were created in the turn of a failure, as a retry policy does.
 fn timers_after_failures(history: &[HistoryEvent]) -> Vec<usize> {
-    let (mut places, mut failures) = (Vec::new(), 0);
-    for (place, event) in history.iter().enumerate() {
+    let (mut indexes, mut failures) = (Vec::new(), 0);
+    for (index, event) in history.iter().enumerate() {
         match kind_name(event) {
             "OrchestratorStarted" => failures = 0,
             "TaskFailed" | "SubOrchestrationInstanceFailed" => failures += 1,
             "TimerCreated" if failures > 0 => {
                 failures -= 1;
-                places.push(place);
+                indexes.push(index);
             }
             _ => {}
         }
     }
-    places
+    indexes
 }
 
-/// Returns whether `kept` is `old` without the timers at these places, without some failures and their requests, and without
+/// Returns whether `kept` is `old` without the timers at these indexes, without some failures and their requests, and without
 /// decisions of the last turn. All other events must be equal, but for the ids that close the gaps of the timers.
 fn lacks_only_failures(old: &[HistoryEvent], timers: &[usize], kept: &[HistoryEvent]) -> bool {
-    let gaps: BTreeSet<i32> = timers.iter().map(|place| old[*place].event_id).collect();
+    let gaps: BTreeSet<i32> = timers.iter().map(|index| old[*index].event_id).collect();
     let is_start = |event: &HistoryEvent| kind_name(event) == "ExecutionStarted";
     let mut turns = old
         .iter()
@@ -322,10 +322,10 @@ fn lacks_only_failures(old: &[HistoryEvent], timers: &[usize], kept: &[HistoryEv
     let mut kept = kept.iter().peekable();
     let (mut is_last_turn, mut failures, mut requests) = (false, 0, 0);
     let mut unfired = BTreeSet::new();
-    for (place, event) in old.iter().enumerate() {
+    for (index, event) in old.iter().enumerate() {
         let kind = kind_name(event);
         is_last_turn |= kind == "OrchestratorStarted" && event.timestamp == last_turn;
-        if timers.contains(&place) {
+        if timers.contains(&index) {
             unfired.insert(event.event_id);
             continue;
         }

@@ -143,14 +143,11 @@ proptest! {
         entries in 1_usize..3,
     ) {
         let mut world = World::new();
-        world.cluster.set_level(FeatureLevel::CURRENT);
         for step in &steps {
             world.take(step);
         }
         world.heal();
         let (mut spilling, mut whole) = (Cluster::new(2), Cluster::new(2));
-        spilling.set_level(FeatureLevel::CURRENT);
-        whole.set_level(FeatureLevel::CURRENT);
         for (partition, log) in world.cluster.log.iter().enumerate() {
             let (spilling, whole) = (&mut spilling.partitions[partition], &mut whole.partitions[partition]);
             spilling.inline_limit = InlineLimit { entries, ..InlineLimit::DEFAULT };

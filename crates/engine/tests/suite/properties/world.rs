@@ -12,7 +12,7 @@ use longhaul_engine::message::Message;
 use longhaul_engine::rewind::{self, RewindOptions};
 use longhaul_engine::turn::{Answer, decide};
 use longhaul_engine::{Command, InstanceKey, Reply, RequestId, Status};
-use longhaul_types::Feature;
+use longhaul_types::FeatureLevel;
 use longhaul_types::{ExecutionId, Timestamp};
 
 use super::hints::Hints;
@@ -357,7 +357,7 @@ impl World {
     /// Reopens an instance, mostly a completed or terminated one, if the partitions know that command.
     fn reopen(&mut self, pick: usize) {
         let partitions = &self.cluster.partitions;
-        if !partitions[0].partition.level.has(Feature::RewindOptions) {
+        if partitions[0].partition.level < FeatureLevel::V0_5 {
             return;
         }
         let all = partitions.iter().flat_map(|tables| &tables.instances);

@@ -129,16 +129,25 @@ fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static
 
 /// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
 fn fate(cluster: &mut Cluster) -> ChildFate {
-    let child = Cluster::key(CHILD);
     let plan = cluster.plan(PARENT, &RewindOptions::default());
-    let before = cluster
-        .instance(CHILD)
-        .map(|it| InstanceView::of(&child, it));
     let [planned] = &plan.expect("no step is named").children[..] else {
         panic!("the parent waits for one child");
     };
+    let before = child_view(cluster);
     let fate = planned.fate(&cluster.view(PARENT), before.as_ref());
+    rewind_expecting(cluster, fate);
+    fate
+}
 
+fn child_view(cluster: &Cluster) -> Option<InstanceView> {
+    let child = cluster.instance(CHILD)?;
+    Some(InstanceView::of(&Cluster::key(CHILD), child))
+}
+
+/// Rewinds the parent, and checks what becomes of the child. The reason for a restart is not visible in the state.
+#[track_caller]
+fn rewind_expecting(cluster: &mut Cluster, fate: ChildFate) {
+    let before = child_view(cluster);
     rewind(cluster, PARENT);
     let after = cluster.live(CHILD);
     let is_untouched = before.is_some_and(|it| it.execution == after.execution);
@@ -163,23 +172,25 @@ fn fate(cluster: &mut Cluster) -> ChildFate {
     };
     assert!(
         is_true,
-        "{fate:?} was planned; the parent has {told:?}, and the child is {after:?}"
+        "{fate:?} was expected; the parent has {told:?}, and the child is {after:?}"
     );
-    fate
 }
 
 /// Checks the fate of a child after a story, by the current rules and by those of release 0.3.
 #[track_caller]
 fn check(story: impl Fn(&mut Cluster), now: ChildFate, before_upgrade: ChildFate) {
-    let fates = [FeatureLevel::CURRENT, FeatureLevel::V0_3].map(|level| {
+    let after_story = |level| {
         let mut cluster = parent_that_has_decided(level, vec![call_child("a")]);
         story(&mut cluster);
-        fate(&mut cluster)
-    });
-    assert_eq!(fates, [now, before_upgrade]);
+        cluster
+    };
+    assert_eq!(fate(&mut after_story(FeatureLevel::CURRENT)), now);
+    // Plans know only the current rules.
+    rewind_expecting(&mut after_story(FeatureLevel::V0_3), before_upgrade);
 }
 
-const LOST: ChildFate = ChildFate::StartsAgain(Restart::NeedsUpgrade);
+/// Release 0.3 does not recognize the child, or ignores its result.
+const LOST: ChildFate = ChildFate::StartsAgain(Restart::Replaced);
 
 #[test]
 fn a_child_that_was_rewound_by_itself_keeps_its_results() {

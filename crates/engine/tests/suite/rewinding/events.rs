@@ -167,7 +167,6 @@ fn an_event_for_another_execution_or_a_missing_instance_is_rejected() {
 /// Returns a terminated instance `x` that has kept an event, as the child of the terminated instance `parent`.
 fn terminated_child(has_run: bool) -> Cluster {
     let mut cluster = Cluster::new(1);
-    cluster.set_level(FeatureLevel::CURRENT);
     cluster.create("parent", "Job");
     cluster.turn("parent", vec![(1, child("x"))]);
     if has_run {
@@ -202,7 +201,6 @@ fn reopening_a_parent_delivers_or_drops_the_events_of_its_child_too() {
 #[test]
 fn a_reopened_child_that_never_ran_gets_its_events_beyond_the_limits_too() {
     let mut cluster = Cluster::new(1);
-    cluster.set_level(FeatureLevel::CURRENT);
     cluster.create("parent", "Job");
     cluster.turn("parent", vec![(1, child("x"))]);
     let mut names = Vec::from_iter((0..20).map(|it| it.to_string()));

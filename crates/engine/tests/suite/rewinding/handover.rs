@@ -117,12 +117,13 @@ fn signals_and_events_of_the_failing_turn_are_not_sent_again() {
             .iter()
             .map(|it| (it.kind, it.before, it.condition))
             .collect();
-        let condition = [Condition::IfReachedLater, Condition::IfReached][times - 1];
+        let condition = Condition::IfReachedLater;
         let expected = [
             (WorkKind::Activity, Before::Failed, Condition::Always),
             (WorkKind::Signal, Before::Succeeded, condition),
             (WorkKind::SentEvent, Before::Succeeded, condition),
         ];
+        // Plans know only the current rules.
         assert_eq!(listed, expected);
 
         rewind(&mut cluster);

@@ -51,7 +51,7 @@ fn completed() -> Cluster {
 }
 
 #[track_caller]
-fn check_refusal(mut cluster: Cluster, options: RewindOptions, obstacle: Obstacle) {
+fn check_rejection(mut cluster: Cluster, options: RewindOptions, obstacle: Obstacle) {
     let before = cluster.live(ORDER).clone();
     assert_eq!(cluster.plan(ORDER, &options), Err(obstacle));
     let expected = match obstacle {
@@ -63,27 +63,27 @@ fn check_refusal(mut cluster: Cluster, options: RewindOptions, obstacle: Obstacl
 }
 
 #[test]
-fn the_plan_and_the_command_refuse_alike() {
+fn the_plan_and_the_command_reject_alike() {
     let without_reopen = RewindOptions {
         reopen: false,
         ..from_call("Pay", 1)
     };
-    check_refusal(
+    check_rejection(
         completed(),
         without_reopen,
         Obstacle::NotFailed(Status::Completed),
     );
-    check_refusal(completed(), reopen(), Obstacle::NeedsStep);
-    check_refusal(completed(), from_call("Ship", 0), Obstacle::NoSuchStep);
-    check_refusal(
+    check_rejection(completed(), reopen(), Obstacle::NeedsStep);
+    check_rejection(completed(), from_call("Ship", 0), Obstacle::NoSuchStep);
+    check_rejection(
         completed(),
         from_call("Pay", 4),
         Obstacle::NoSuchCall { calls: 3 },
     );
     let mut cluster = order(1, CURRENT, vec![]);
-    check_refusal(cluster.clone(), reopen(), Obstacle::Open(Status::Running));
+    check_rejection(cluster.clone(), reopen(), Obstacle::Open(Status::Running));
     cluster.terminate_at_once(ORDER, false);
-    check_refusal(
+    check_rejection(
         cluster.clone(),
         RewindOptions::default(),
         Obstacle::NotFailed(Status::Terminated),
@@ -91,10 +91,9 @@ fn the_plan_and_the_command_refuse_alike() {
     // Its history is the same as that of an instance that never ran.
     assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
     let mut cluster = Cluster::new(1);
-    cluster.set_level(CURRENT);
     cluster.create(ORDER, "Order");
     cluster.terminate_at_once(ORDER, false);
-    check_refusal(cluster, reopen(), Obstacle::NeverRan);
+    check_rejection(cluster, reopen(), Obstacle::NeverRan);
 }
 
 #[test]
@@ -160,8 +159,8 @@ fn a_repeated_request_does_not_reopen_the_instance_again() {
         vec![(1, activity("Pay")), (2, complete(Status::Completed))],
     );
     assert_eq!(cluster.apply(0, once).reply, Reply::Done);
-    let refusal = Reply::NotRewound(Obstacle::ExecutionChanged);
-    assert_eq!(cluster.rewind_with(ORDER, options), refusal);
+    let rejection = Reply::NotRewound(Obstacle::ExecutionChanged);
+    assert_eq!(cluster.rewind_with(ORDER, options), rejection);
     assert_eq!(cluster.live(ORDER).status, Status::Completed);
 }
 

@@ -374,10 +374,10 @@ fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> 
     .boxed()
 }
 
-/// Adds to a mix what the model does not describe: clocks that go back, refused actions, answers that consume nothing,
+/// Adds to a mix what the model does not describe: clocks that go back, rejected actions, answers that consume nothing,
 /// forced turns, and starts without an id.
 pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> {
-    let refused = work_of(prop_oneof![Just(Choice::Refused), choice()].boxed());
+    let rejected = work_of(prop_oneof![Just(Choice::Refused), choice()].boxed());
     let idle_turn = turn_work().prop_map(|work| TurnWork {
         processed: Some(0),
         ..work
@@ -387,7 +387,7 @@ pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> 
         work.sends.push(Sending::StartUnnamed);
         work
     });
-    let turn = prop_oneof![3 => refused, 1 => idle_turn];
+    let turn = prop_oneof![3 => rejected, 1 => idle_turn];
     let batch = prop_oneof![idle_batch, unnamed];
     prop_oneof![
         75 => mix,

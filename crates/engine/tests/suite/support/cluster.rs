@@ -14,7 +14,7 @@ use longhaul_engine::message::{Creation, Message, MessageBody};
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, RewindPlan, Subject};
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::turn::{Action, Answer, Decided, decide};
-use longhaul_engine::{Command, Entity, Instance, InstanceKey, Reply, Tables, apply};
+use longhaul_engine::{Command, Entity, FeatureLevel, Instance, InstanceKey, Reply, Tables, apply};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
 
@@ -42,7 +42,12 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(partitions: u16) -> Self {
         let count = PartitionCount::new(partitions).expect("a power of two");
-        let empty = |id| MemTables::new(PartitionState::new(id, count));
+        let empty = |id| {
+            MemTables::new(PartitionState {
+                level: FeatureLevel::CURRENT,
+                ..PartitionState::new(id, count)
+            })
+        };
         Self {
             partitions: count.all().map(empty).collect(),
             now: START,
@@ -51,8 +56,8 @@ impl Cluster {
         }
     }
 
-    /// Has all partitions follow the rules of this level from the start.
-    pub(crate) fn set_level(&mut self, level: longhaul_engine::FeatureLevel) {
+    /// Has all partitions follow the rules of this level, instead of the current ones.
+    pub(crate) fn set_level(&mut self, level: FeatureLevel) {
         for tables in &mut self.partitions {
             tables.partition.level = level;
         }

@@ -17,10 +17,10 @@ mod rows;
 mod script;
 mod stage;
 
+use std::fs;
 use std::path::PathBuf;
-use std::{fs, iter};
 
-use longhaul_types::{FeatureLevel, Release};
+use longhaul_types::FeatureLevel;
 use script::{Part, parse};
 
 macro_rules! transcripts {
@@ -128,15 +128,23 @@ transcripts! {
     trap_96_trace_contexts
 }
 
-/// Returns the releases whose rules each transcript runs under, the newest first. Release 0.1 has the level of 0.2.
-fn releases() -> impl Iterator<Item = Release> {
-    let earlier = Release::EARLIER.into_iter().skip(1).rev();
-    iter::once(Release::Current).chain(earlier)
+/// The releases whose rules each transcript runs under, the newest first. Release 0.1 has the level of 0.2.
+const RELEASES: [(&str, FeatureLevel); 5] = [
+    ("0.6", FeatureLevel::V0_6),
+    ("0.5", FeatureLevel::V0_5),
+    ("0.4", FeatureLevel::V0_4),
+    ("0.3", FeatureLevel::V0_3),
+    ("0.2", FeatureLevel::V0_2),
+];
+
+#[test]
+fn the_newest_release_has_the_current_level() {
+    assert_eq!(RELEASES[0].1, FeatureLevel::CURRENT);
 }
 
 #[test]
 fn every_transcript_is_run() {
-    for release in releases() {
+    for (release, _) in RELEASES {
         // A level without copies has no folder.
         for file in fs::read_dir(directory(release)).into_iter().flatten() {
             let name = file.expect("readable").file_name();
@@ -150,24 +158,24 @@ fn every_transcript_is_run() {
     }
 }
 
-fn directory(release: Release) -> PathBuf {
+fn directory(release: &str) -> PathBuf {
     let current = PathBuf::from("tests/suite/transcripts");
-    match release {
-        Release::Current => current,
-        earlier => current.join(earlier.to_string()),
+    match release == RELEASES[0].0 {
+        true => current,
+        false => current.join(release),
     }
 }
 
 fn check(name: &str) {
     let updates = std::env::var_os("UPDATE_GOLDEN").is_some();
     let mut newer: Option<String> = None;
-    for release in releases() {
+    for (release, level) in RELEASES {
         let path = directory(release).join(format!("{name}.txt"));
         let own = fs::read_to_string(&path).ok();
         let text = own.as_ref().or(newer.as_ref());
         let text = text.expect("the transcript exists");
         let parts = parse(text);
-        let mut stage = stage::Stage::new(FeatureLevel::of_protocol(release.protocol()));
+        let mut stage = stage::Stage::new(level);
         let actual = script::render(&parts, |command| stage.run(command));
         let needs_file = newer.as_ref() != Some(&actual);
         if !updates {

@@ -1,9 +1,9 @@
 //! The leader runs cron schedules, without a worker.
 
 use longhaul_cron::{Changes, Overlap, Request, Schedule, entity_id, run_id};
+use longhaul_engine::Tables;
 use longhaul_engine::history::entity_event::{OperationText, operation_signaled};
 use longhaul_engine::seal::Seal;
-use longhaul_engine::{FeatureLevel, Tables};
 
 use super::waiting_work::elect_again;
 use super::*;
@@ -83,20 +83,15 @@ async fn every_run_starts_across_elections_and_checkpoints_and_only_runs_reach_w
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_queued_operation_waits_for_the_upgrade_and_the_seal_and_survives_an_election() {
+async fn a_queued_operation_waits_for_the_seal_and_survives_an_election() {
     // With the first delay, the operation is in the log only. With the second, it is also in the index.
     for delay in [0, 3_000] {
-        let node = Node::start(Config {
-            level: FeatureLevel::V0_4,
-            ..Config::default()
-        })
-        .await;
+        let node = Node::start(Config::default()).await;
         let mut stream = node.stream(1);
-        create(&node).await;
+        // The seal follows the operation before the leader can run it.
+        tokio::join!(biased; create(&node), commit(&node, Command::Seal(Seal::Sealed(1))));
         pass(delay).await;
         elect_again(&node);
-        commit(&node, Command::Seal(Seal::Sealed(1))).await;
-        *node.partition().shared.allowed_level.lock() = FeatureLevel::CURRENT;
         pass(20_000).await;
         assert_eq!(schedule(&node), None);
         commit(&node, Command::Seal(Seal::Open)).await;

@@ -157,18 +157,6 @@ async fn a_turn_waits_for_the_commit_if_an_earlier_command_may_reach_the_instanc
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_turn_waits_for_the_commit_while_replicas_may_run_an_earlier_release() {
-    let config = Config {
-        level: longhaul_engine::FeatureLevel::V0_2,
-        ..Config::default()
-    };
-    let (mut waiting, activity) = Waiting::for_activity(config).await;
-    let partition = waiting.partition.clone();
-    let _completed = begun(partition.complete_activity(activity, result()).boxed());
-    assert_eq!(waiting.next().await, None);
-}
-
-#[tokio::test(start_paused = true)]
 async fn commands_reach_the_log_while_it_syncs_earlier_ones() {
     let (waiting, _) = Waiting::for_activity(Config::default()).await;
     let partition = &waiting.partition;

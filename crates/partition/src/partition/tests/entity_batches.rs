@@ -5,10 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use longhaul_dispatch::{Capabilities, Claimed, NextMismatch, StreamSpec, WorkKind, WorkerStream};
+use longhaul_engine::Command;
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::history::event::{self, INBOUND};
-use longhaul_engine::{Command, FeatureLevel};
 use longhaul_types::Timestamp;
 use tokio::time::timeout;
 
@@ -42,9 +42,6 @@ impl Stage {
     async fn with(names: &str) -> Self {
         let stage = Self(Cluster::start(1, Config::default()).await);
         stage.0.leader(&[0]).await;
-        stage
-            .propose(Command::RaiseFeatureLevel(FeatureLevel::CURRENT))
-            .await;
         stage.signal(names).await;
         stage
     }

@@ -2,7 +2,7 @@
 
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::{EndedFilter, Span, StatusSet};
-use longhaul_engine::{FeatureLevel, Now, ReadBudget};
+use longhaul_engine::{Now, ReadBudget};
 use longhaul_limiter::{Change, Definition, Limits};
 use longhaul_storage::PartitionTables;
 
@@ -123,8 +123,7 @@ async fn alarms_that_are_due_together_are_taken_in_steps() {
     let partition = node.partition();
     while queued(&partition) < INSTANCES {
         leader_step(&partition, |leader, tables, notifications| {
-            let level = FeatureLevel::CURRENT;
-            leader.take_due(tables, Now::from(due), 256, level, notifications)
+            leader.take_due(tables, Now::from(due), 256, notifications)
         });
     }
 }

@@ -1,9 +1,9 @@
 //! The partitions of a node share their memory for commands and waiting work, and a full node can drain.
 
+use longhaul_engine::Status;
 use longhaul_engine::batch::{BatchAnswer, OperationResult};
 use longhaul_engine::command::ReusePolicy;
 use longhaul_engine::history::entity_event::{self, OperationText};
-use longhaul_engine::{FeatureLevel, Status};
 
 use super::*;
 use crate::testing::creation;
@@ -273,41 +273,7 @@ async fn a_start_that_is_postponed_again_and_again_has_one_alarm() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_an_index_an_entity_has_an_alarm_for_its_expiry_only_without_a_state() {
-    let node = Node::start(Config {
-        level: FeatureLevel::V0_3,
-        ..Config::default()
-    })
-    .await;
-    let (partition, mut stream) = (node.partition(), node.stream(1));
-    let later = signal("@a@b", "later", Some(node.clock.now() + MONTH));
-    partition.propose(later).await.expect("committed");
-    for (request, state, alarms) in [
-        ("set", Some(Bytes::from_static(b"1")), 1),
-        ("delete", None, 2),
-        ("read", None, 2),
-    ] {
-        partition
-            .propose(signal("@a@b", request, None))
-            .await
-            .expect("committed");
-        let lease = partition.batch_lease(claim(&node, &mut stream).await);
-        let answer = BatchAnswer {
-            results: vec![OperationResult::Completed(None)],
-            state,
-            ..BatchAnswer::default()
-        };
-        partition
-            .complete_batch(lease.expect("leased"), answer)
-            .await
-            .expect("committed");
-        assert_eq!(partition.figures().timers, alarms, "{request}");
-        tokio::time::advance(Duration::from_secs(120)).await;
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn with_an_index_an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
+async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
     let node = small_node(1).await;
     let (partition, mut stream) = (node.partition(), node.stream(1));
     let written_alarms = async || {
@@ -432,55 +398,6 @@ async fn instances_get_no_further_versions_but_those_that_have_one_go_on() {
     let with_activities = claim(&node, &mut turns).await;
     assert!(!is_answer_accepted(&node, leases[256], [continues_as("further")]).await);
     assert!(is_answer_accepted(&node, with_activities, [activity(0), activity(1)]).await);
-}
-
-/// Returns a node in the middle of an upgrade from 0.3, with a backlog that exceeds its normal limit.
-async fn upgrading_node() -> Node {
-    let node = Node::start(Config {
-        level: FeatureLevel::V0_3,
-        node_waiting_bytes_max: WAITING,
-        node_waiting_upgrade_bytes: WAITING,
-        ..Config::default()
-    })
-    .await;
-    for number in 0..400 {
-        node.create(&number.to_string()).await;
-    }
-    assert!(node.partitions.memory().waiting.used() > WAITING);
-    node
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_unfinished_upgrade_has_a_higher_limit_and_is_named_in_rejections() {
-    let node = upgrading_node().await;
-    let mut last = None;
-    for number in 400..600 {
-        last = node
-            .partition()
-            .propose(creation(&number.to_string()))
-            .await
-            .err();
-    }
-    let expected = FullBudget::UnfinishedUpgrade(2 * WAITING);
-    assert!(
-        matches!(last, Some(ProposeError::MemoryFull(it)) if it == expected),
-        "{last:?}"
-    );
-    node.partitions.stop().await;
-    assert_eq!(node.partitions.memory().waiting.bytes_max(), WAITING);
-}
-
-#[tokio::test(start_paused = true)]
-async fn starts_are_accepted_while_an_upgrade_is_finalized_and_then_the_normal_limit_applies() {
-    let node = upgrading_node().await;
-    node.partitions.allow_level(FeatureLevel::V0_4);
-    for number in 400..450 {
-        node.create(&number.to_string()).await;
-        node.partition().checkpoint().await.expect("written");
-    }
-    let waiting = &node.partitions.memory().waiting;
-    until(|| waiting.bytes_max() == WAITING).await;
-    assert!(waiting.used() < WAITING);
 }
 
 #[tokio::test(start_paused = true)]

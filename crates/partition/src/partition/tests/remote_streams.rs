@@ -18,7 +18,7 @@ use longhaul_dispatch::{
 };
 use longhaul_engine::InstanceKey;
 use longhaul_limiter::Priority;
-use longhaul_types::{Feature, HashRange, HubId, InstanceId, NodeId};
+use longhaul_types::{HashRange, HubId, InstanceId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -44,7 +44,6 @@ struct Recorder {
     claims: Mutex<Vec<(Claim, oneshot::Sender<Given>)>>,
     others: Mutex<Vec<Ask>>,
     fails_to_encode: AtomicBool,
-    has_older_nodes: AtomicBool,
 }
 
 impl ClaimTransport for Recorder {
@@ -78,14 +77,6 @@ impl ClaimTransport for Recorder {
         }
         Ok(Bytes::new())
     }
-
-    fn all_nodes_have(&self, _: Feature) -> bool {
-        true
-    }
-
-    fn has_older_nodes(&self) -> bool {
-        self.has_older_nodes.load(Ordering::Relaxed)
-    }
 }
 
 /// The other nodes. Each has one stream.
@@ -101,11 +92,7 @@ impl Peers {
 
     fn around(partitions: &crate::Partitions) -> Self {
         let recorder = Arc::new(Recorder::default());
-        let claims = Claims::start(
-            partitions.worker_streams(),
-            partitions.map(),
-            recorder.clone(),
-        );
+        let claims = Claims::start(partitions.worker_streams(), recorder.clone());
         Self { claims, recorder }
     }
 
@@ -492,27 +479,19 @@ async fn a_stream_that_drains_gets_items_on_their_way_and_polls_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_stream_claims_again_by_itself_only_behind_leaders_that_repeat_no_notices() {
-    for has_older_nodes in [true, false] {
-        let (node, peers) = linked().await;
-        peers
-            .recorder
-            .has_older_nodes
-            .store(has_older_nodes, Ordering::Relaxed);
-        let mut stream = node.stream(1);
-        let running = tokio::spawn(async move { stream.next().await });
-        let (_, respond) = peers.open_claim().await;
-        let mut refusal = given(Vec::new());
-        refusal.kinds[TURN as usize]
-            .as_mut()
-            .expect("requested")
-            .refused = true;
-        respond.send(refusal).expect("awaited");
-        for (millis, claims) in [(500, 0), (1_500, usize::from(has_older_nodes))] {
-            // tidy: the clock is paused.
-            tokio::time::sleep(Duration::from_millis(millis)).await;
-            assert_eq!(peers.recorder.claims.lock().len(), claims);
-        }
-        running.abort();
-    }
+async fn a_refused_stream_does_not_claim_again_by_itself() {
+    let (node, peers) = linked().await;
+    let mut stream = node.stream(1);
+    let running = tokio::spawn(async move { stream.next().await });
+    let (_, respond) = peers.open_claim().await;
+    let mut refusal = given(Vec::new());
+    refusal.kinds[TURN as usize]
+        .as_mut()
+        .expect("requested")
+        .refused = true;
+    respond.send(refusal).expect("awaited");
+    // tidy: the clock is paused.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(peers.recorder.claims.lock().len(), 0);
+    running.abort();
 }

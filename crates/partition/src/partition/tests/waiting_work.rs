@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use longhaul_dispatch::{HostedPartition, ItemLocation, Patience};
+use longhaul_engine::Status;
 use longhaul_engine::attention::{Reason, Selector, Term};
-use longhaul_engine::search::{Direction, InstanceSearch, Text};
-use longhaul_engine::{FeatureLevel, Status};
+use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_limiter::{Change, Definition, Limits, Need, PRIORITY_TAG, Pause};
 use tokio::time::Instant;
 
@@ -324,75 +324,6 @@ async fn scheduled_starts_that_no_worker_takes_do_not_stay_in_memory() {
     for number in 0..50 {
         assert_eq!(complete_next(&node, &mut stream).await, id(number));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn work_from_before_the_upgrade_leaves_memory_and_ends_once() {
-    let node = Node::start(Config {
-        level: FeatureLevel::V0_3,
-        ..config()
-    })
-    .await;
-    create_many(&node, 100).await;
-    assert_eq!(in_memory(&node).0, 100);
-    node.partitions.allow_level(FeatureLevel::V0_4);
-    node.create(&id(100)).await;
-    until(|| node.partition().shared.core.lock().tables.index().is_some()).await;
-    elect_again(&node);
-    assert!(in_memory(&node).0 < 50, "the index is being built");
-    checkpoint().await;
-    assert_eq!(
-        (in_memory(&node).0, node.partition().figures().queued),
-        (WINDOW, 101)
-    );
-    let mut stream = node.stream(1);
-    let mut ended = Vec::new();
-    for _ in 0..=100 {
-        ended.push(complete_next(&node, &mut stream).await);
-    }
-    // The first window was filled in the order in which the build found its items.
-    let (first, later) = ended.split_at(4 * WINDOW);
-    assert_eq!(later, Vec::from_iter((4 * WINDOW..=100).map(id)));
-    assert!(
-        (0..4 * WINDOW).all(|it| first.contains(&id(it))),
-        "{first:?}"
-    );
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_partition_without_commands_gets_its_index_after_the_upgrade() {
-    let node = Node::start(Config {
-        level: FeatureLevel::V0_3,
-        ..config()
-    })
-    .await;
-    create_many(&node, 100).await;
-    node.partitions.allow_level(FeatureLevel::V0_4);
-    pass(30 * SECOND).await;
-    assert_eq!(in_memory(&node).0, WINDOW);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_search_by_name_upgrades_a_partition_without_commands() {
-    let node = Node::start(Config {
-        level: FeatureLevel::V0_4,
-        ..config()
-    })
-    .await;
-    create_many(&node, 10).await;
-    node.partitions.allow_level(FeatureLevel::V0_5);
-    let partition = node.partition();
-    let level = || partition.shared.core.lock().tables.partition().level;
-    pass(30 * SECOND).await;
-    assert_eq!(level(), FeatureLevel::V0_4);
-    let wanted = InstanceSearch {
-        names: vec![Text::Exact("absent".to_owned())],
-        ..InstanceSearch::all_of(HUB)
-    };
-    let page = partition.search(wanted, Direction::Backwards, None, 10);
-    assert!(page.await.expect("it leads").found.is_empty());
-    checkpoint().await;
-    assert_eq!(level(), FeatureLevel::V0_5);
 }
 
 #[tokio::test(start_paused = true)]

@@ -145,21 +145,20 @@ impl Shared {
             return;
         }
         let awaited = self.awaited.get().map(|awaited| awaited());
-        let pings_all = awaited.is_none();
         let pinged = replicas.iter().flat_map(|it| {
             let others = it
                 .members
                 .nodes()
                 .map(|(node, ())| *node)
                 .filter(|node| *node != self.node);
-            others.filter(move |node| pings_all || it.are_neighbours([self.node, *node]))
+            others.filter(move |node| it.are_neighbours([self.node, *node]))
         });
         let pinged: BTreeSet<NodeId> = pinged.collect();
         for node in pinged.union(&awaited.unwrap_or_default()) {
             match self.failure_detector.watch(*node) {
                 Verdict::Dead => self.links.give_up(*node),
-                Verdict::Probe if !pings_all => drop(tokio::spawn(self.clone().probe(*node))),
-                Verdict::Probe | Verdict::Wait => {}
+                Verdict::Probe => drop(tokio::spawn(self.clone().probe(*node))),
+                Verdict::Wait => {}
             }
         }
         for node in pinged {

@@ -138,7 +138,7 @@ struct Shared {
     failure_detector: Arc<FailureDetector>,
     /// Silent leaders about which other nodes are being asked.
     doubted: Mutex<BTreeSet<NodeId>>,
-    /// See [`Network::ping_only_neighbours`].
+    /// See [`Network::probe_awaited`].
     awaited: OnceLock<Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>>,
     rate: Rate,
     dialogues: Mutex<BTreeMap<NodeId, Arc<PeerConnection>>>,
@@ -196,14 +196,9 @@ impl Network {
         Self(shared)
     }
 
-    /// Stops pings between the learners of a group and its other followers, so that the meta group no longer makes all nodes ping
-    /// each other. `awaited` returns the nodes whose answers this one waits for; they are probed while they are silent.
-    ///
-    /// Must not be called while nodes of release 0.2 are members, because they give up a node that does not ping them.
-    pub fn ping_only_neighbours(
-        &self,
-        awaited: impl Fn() -> BTreeSet<NodeId> + Send + Sync + 'static,
-    ) {
+    /// Probes the nodes that `awaited` returns while they are silent. Only neighbours in a group ping each other, so a call to
+    /// another node that has failed would otherwise wait for its timeout.
+    pub fn probe_awaited(&self, awaited: impl Fn() -> BTreeSet<NodeId> + Send + Sync + 'static) {
         self.0.awaited.get_or_init(|| Box::new(awaited));
     }
 }

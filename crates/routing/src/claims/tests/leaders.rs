@@ -187,8 +187,12 @@ async fn a_report_that_comes_too_late_or_twice_does_not_end_a_lease() {
     // One of the nodes holds the lease already, and the others do not lead.
     let request = LeasesRequest {
         partition: partition_of("a"),
-        range: None,
-        term: None,
+        range: router
+            .partitions()
+            .map()
+            .range(partition_of("a"))
+            .expect("a partition"),
+        term: 0,
     };
     for node in REPLICAS {
         claims.tell_leases(node, request).await;
@@ -202,16 +206,13 @@ async fn a_report_that_comes_too_late_or_twice_does_not_end_a_lease() {
 
 #[test]
 fn a_request_for_leases_is_decoded_as_it_was_encoded() {
-    let range = Some(longhaul_types::HashRange::around(u64::MAX, 3));
-    for (range, term) in [(range, Some(9)), (range, None), (None, None)] {
-        let request = LeasesRequest {
-            partition: PartitionId(5),
-            range,
-            term,
-        };
-        let decoded = wire::decode_request(wire::encode_request(request).slice(1..));
-        assert_eq!(decoded.expect("valid"), request);
-    }
+    let request = LeasesRequest {
+        partition: PartitionId(5),
+        range: longhaul_types::HashRange::around(u64::MAX, 3),
+        term: 9,
+    };
+    let decoded = wire::decode_request(wire::encode_request(request).slice(1..));
+    assert_eq!(decoded.expect("valid"), request);
 }
 
 #[tokio::test(start_paused = true)]

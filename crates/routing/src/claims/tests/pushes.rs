@@ -174,8 +174,8 @@ async fn nothing_that_was_pushed_is_delivered_after_leases_were_reported() {
         // A partition without a replica here, so that no leader here yields to it.
         let request = longhaul_dispatch::claims::LeasesRequest {
             partition: PartitionId(1),
-            range: Some(longhaul_types::HashRange::around(0, 0)),
-            term: Some(1),
+            range: longhaul_types::HashRange::around(0, 0),
+            term: 1,
         };
         claims.tell_leases(THREE, request).await;
         if !is_pushed_before {

@@ -17,12 +17,12 @@ use crate::claims::LEASES_KIND;
 /// Encodes a new leader's request for the leases of its partition, with its first byte.
 pub(in crate::claims) fn encode_request(request: LeasesRequest) -> Bytes {
     let request = proto::LeasesRequest {
-        range: request.range.map(|range| proto::leases_request::Range {
-            first: range.first(),
-            bits: range.bits().into(),
+        range: Some(proto::leases_request::Range {
+            first: request.range.first(),
+            bits: request.range.bits().into(),
         }),
         partition: request.partition.0.into(),
-        term: request.term,
+        term: Some(request.term),
     };
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
     out.put_u8(LEASES_KIND);
@@ -37,12 +37,11 @@ pub(in crate::claims) fn decode_request(bytes: Bytes) -> Result<LeasesRequest, M
         range,
         term,
     } = proto::LeasesRequest::decode(bytes)?;
-    let range =
-        range.map(|it| HashRange::around(it.first, u8::try_from(it.bits).unwrap_or(u8::MAX)));
+    let range = range.ok_or(Malformed::Missing("a range"))?;
     Ok(LeasesRequest {
         partition: partition_from_wire(partition)?,
-        range,
-        term,
+        range: HashRange::around(range.first, u8::try_from(range.bits).unwrap_or(u8::MAX)),
+        term: term.ok_or(Malformed::Missing("a term"))?,
     })
 }
 

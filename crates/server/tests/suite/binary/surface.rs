@@ -1,4 +1,4 @@
-//! Checks that this build still has everything that programs could use of released versions.
+//! Checks that this build still has everything that programs could use of the previous release.
 //!
 //! `tests/releases/<version>/surface.txt` lists it, one entry per line: commands, exit codes, configuration, HTTP API,
 //! gRPC, metrics, the chart's values and the crates `longhaul` and `longhaul-client`. [`Build::surface`] makes such a list from a binary and its sources.
@@ -104,7 +104,7 @@ const RARE_METRICS: [&str; 5] = [
 const ORCHESTRATIONS: u32 = 3;
 
 #[test]
-fn everything_of_released_versions_still_exists() {
+fn everything_of_the_previous_release_still_exists() {
     let build = Build::of_this_checkout();
     let today = build.surface();
     let releases = build.sources.join("tests/releases");
@@ -223,16 +223,14 @@ impl Build {
         }
     }
 
-    /// Returns a command without the variables of the machine. It uses the `librocksdb.so` beside the binary, if any.
+    /// Returns a command without the variables of the machine.
     fn command(&self, args: &str) -> Command {
         let mut command = Command::new(&self.program);
-        let libraries = self.program.parent().expect("a file in a directory");
         command
             .args(args.split_whitespace())
             .env_clear()
             // The help is read by lines, so it must not wrap.
-            .env("COLUMNS", "10000")
-            .env("LD_LIBRARY_PATH", libraries);
+            .env("COLUMNS", "10000");
         command
     }
 
@@ -271,22 +269,16 @@ impl Build {
         }
 
         for (folder, name) in [("client/src", "longhaul_client"), ("sdk/src", "longhaul")] {
-            // Release 0.1.0 had no SDK.
             let folder = crates.join(folder);
-            if folder.exists() {
-                add_module(&folder, "lib", name, &mut surface);
-                for text in read_sources(&folder) {
-                    add_members(&text, name, &mut surface);
-                }
+            add_module(&folder, "lib", name, &mut surface);
+            for text in read_sources(&folder) {
+                add_members(&text, name, &mut surface);
             }
         }
-        if let Ok(schema) = fs::read(self.sources.join("deploy/chart/values.schema.json")) {
-            add_chart_values(
-                "",
-                &serde_json::from_slice(&schema).expect("JSON"),
-                &mut surface,
-            );
-        }
+        let schema =
+            fs::read(self.sources.join("deploy/chart/values.schema.json")).expect("readable");
+        let schema = serde_json::from_slice(&schema).expect("JSON");
+        add_chart_values("", &schema, &mut surface);
         surface
     }
 

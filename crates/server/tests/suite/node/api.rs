@@ -717,7 +717,6 @@ async fn commands_do_what_they_say() {
             0,
         ),
         (&["entity", "why", "@counter@a"], 0),
-        (&["entity", "clean"], 0),
         (&["schedule", "list"], 0),
     ] {
         assert_eq!(typed(&node, words).await, code, "{words:?}");

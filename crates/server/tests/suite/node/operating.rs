@@ -79,7 +79,7 @@ async fn a_node_of_its_own_is_a_healthy_cluster() {
     let node = start_in(&dir).await;
     for words in [
         &["cluster", "status"][..],
-        &["cluster", "members", "-o", "json"],
+        &["node", "list", "-o", "json"],
         &["partition", "list"],
         &["partition", "transfer-leader", "0", "--to", "1"],
         &["node", "resume", "1"],

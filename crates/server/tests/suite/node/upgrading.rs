@@ -1,4 +1,4 @@
-//! Tests that a node writes new file formats only after an upgrade has been finalized.
+//! Tests the formats that a node writes before and after an upgrade has been finalized.
 
 use std::fs;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -46,17 +46,15 @@ async fn compresses_log(node: &Server, dir: &TempDir) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_is_compressed_from_directory_format_5_on() {
+async fn a_new_directory_has_the_previous_format_until_the_upgrade_is_finalized() {
     let dir = new_dir();
-    let node = start_as(&dir, Release::V0_4, 4).await;
-    assert!(!compresses_log(&node, &dir).await);
-    node.stop().await;
-
-    let node = start_as(&dir, Release::Current, 6).await;
-    until(async || compresses_log(&node, &dir).await.then_some(())).await;
-    node.stop().await;
-
-    let node = start_as(&dir, Release::Current, 6).await;
-    assert!(compresses_log(&node, &dir).await);
-    node.stop().await;
+    for (release, format) in [
+        (Release::V0_5, 5),
+        (Release::Current, 6),
+        (Release::V0_5, 6),
+    ] {
+        let node = start_as(&dir, release, format).await;
+        assert!(compresses_log(&node, &dir).await);
+        node.stop().await;
+    }
 }

@@ -31,8 +31,6 @@ pub enum ActivityGap {
     Cut,
     /// The index is not built yet.
     Unindexed,
-    /// The partition's leader runs a release that does not count activities.
-    EarlierRelease,
 }
 
 /// The unwritten changes to the activities that have spilled from their records, which a query snapshot lacks.
@@ -193,10 +191,10 @@ mod tests {
             (cut.counts.len(), cut.gap),
             (OpenInstances::GROUPS_MAX, Some(ActivityGap::Cut))
         );
-        let earlier = OpenActivities {
-            gap: Some(ActivityGap::EarlierRelease),
+        let unindexed = OpenActivities {
+            gap: Some(ActivityGap::Unindexed),
             ..OpenActivities::default()
         };
-        assert_eq!(cut.and(earlier).gap, Some(ActivityGap::EarlierRelease));
+        assert_eq!(cut.and(unindexed).gap, Some(ActivityGap::Unindexed));
     }
 }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use longhaul_engine::outstanding::read_active;
+use longhaul_engine::Status;
 use longhaul_engine::tables::{TableFault, Tables};
-use longhaul_engine::{InstanceKey, Status};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -28,11 +27,9 @@ enum Counting {
     /// Compares the counts with the records. Between two of these, many changes may be pending.
     Compare,
     /// Writes everything as a release does that knows no counts, and opens the rows again.
-    EarlierRelease,
-    /// Reads the next page of active keys, as a new leader does.
-    Continue(usize),
-    /// Reads a page of active keys after any key, which may leave a gap or begin again.
-    Walk(Option<u8>, usize),
+    Uncounted,
+    /// Begins to count the running instances by name, if the index of waiting work is complete.
+    CountNames,
     /// Gives an instance another name.
     Rename(u8, u8),
 }
@@ -41,23 +38,21 @@ fn any_counting() -> impl Strategy<Value = Counting> {
     prop_oneof![
         12 => any_step_with(any_record_change(COUNT_KEYS)).prop_map(Counting::Step),
         2 => Just(Counting::Compare),
-        1 => Just(Counting::EarlierRelease),
-        3 => (1..5_usize).prop_map(Counting::Continue),
-        3 => (prop::option::of(0..COUNT_KEYS), 1..5_usize).prop_map(|(after, limit)| Counting::Walk(after, limit)),
+        1 => Just(Counting::Uncounted),
+        3 => Just(Counting::CountNames),
         3 => (0..COUNT_KEYS, 0..3_u8).prop_map(|(key, name)| Counting::Rename(key, name)),
     ]
 }
 
 fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     let mut world = World::new(subject, budget);
-    let mut after = None;
+    world.apply(&Change::Upgrade);
+    world.write_through();
+    world.flush();
     for step in steps {
         match step {
             Counting::Step(step) => step.take(&mut world),
-            Counting::Continue(limit) => after = walk(&mut world.tables, after.as_ref(), *limit),
-            Counting::Walk(from, limit) => {
-                after = walk(&mut world.tables, from.map(key).as_ref(), *limit);
-            }
+            Counting::CountNames => world.tables.count_running_by_index().expect("read"),
             Counting::Rename(number, name) => {
                 for tables in [&mut world.tables as &mut dyn Tables, &mut world.model] {
                     if let Some(instance) = tables.instance_mut(&key(*number)).expect("read") {
@@ -70,7 +65,7 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
                 check_counts(&mut world.tables, &world.model);
                 world.tables.verify_counts().expect("equal");
             }
-            Counting::EarlierRelease => {
+            Counting::Uncounted => {
                 world.write_through();
                 forget_counts(&**world.tables.rows());
                 world.flush();
@@ -83,20 +78,7 @@ fn agree<S: Subject>(subject: S, budget: usize, steps: &[Counting]) {
     check_running(&mut world);
 }
 
-/// Counts a page of active keys, and returns the key after which the next one begins.
-fn walk(
-    tables: &mut PartitionTables,
-    after: Option<&InstanceKey>,
-    limit: usize,
-) -> Option<InstanceKey> {
-    let (page, next) = read_active(tables, after, limit, |_, _| Ok(())).expect("read");
-    tables
-        .count_running(after, &page, next.is_none())
-        .expect("read");
-    next
-}
-
-/// Checks that the running instances have the right sum at once, and the right names after a whole walk.
+/// Checks that the running instances have the right sum at once, and the right names once they are counted.
 fn check_running<S: Subject>(world: &mut World<S>) {
     let mut expected = BTreeMap::new();
     for (key, instance) in &world.model.instances {
@@ -108,7 +90,7 @@ fn check_running<S: Subject>(world: &mut World<S>) {
     }
     let sum: u64 = world.tables.running().iter().map(|it| it.count).sum();
     assert_eq!(sum, expected.values().sum::<u64>());
-    walk(&mut world.tables, None, 1_000);
+    world.tables.count_running_by_index().expect("read");
     let running = world.tables.running().into_iter();
     let found = BTreeMap::from_iter(running.map(|it| ((it.hub, it.name), it.count)));
     assert_eq!(found, expected);

@@ -1,18 +1,14 @@
 //! The table of `longhaul instance versions`: a row for each version, with its orchestrations and activities below it.
 
-use std::collections::BTreeMap;
+use longhaul_http_types::{Time, VersionState, Versions};
 
-use longhaul_http_types::{Time, VersionRow, VersionState, VersionSummary, VersionTotal, Versions};
-
-use super::EARLIER_RELEASE;
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::text::or_dash;
 
 /// Returns the table. Unless it is `wide`, it leaves out the orchestrations that have no open instances.
 pub(super) fn table(found: &Versions, wide: bool, clock: &Clock) -> Document {
-    let summary = found.summary.clone();
-    let summary = summary.unwrap_or_else(|| summary_of_rows(&found.items));
+    let summary = &found.summary;
     let mut heading = vec![
         "VERSION",
         "OPEN",
@@ -103,34 +99,4 @@ fn word(state: VersionState) -> &'static str {
 fn warning(work: u64, workers: u64) -> String {
     let warning = (work > 0 && workers == 0).then(|| word(VersionState::NoWorker));
     warning.unwrap_or_default().to_owned()
-}
-
-/// Returns a summary for a server that sends none. Its activities are unknown, so no version has drained.
-fn summary_of_rows(rows: &[VersionRow]) -> VersionSummary {
-    let mut versions = BTreeMap::<_, Vec<_>>::new();
-    for row in rows {
-        versions.entry(&row.version).or_default().push(row);
-    }
-    let totals = versions.into_values().filter_map(|rows| {
-        let most_workers = rows.iter().max_by_key(|it| it.workers)?;
-        let state = [VersionState::NoWorker, VersionState::Active]
-            .into_iter()
-            .find(|state| rows.iter().any(|it| it.state == *state));
-        Some(VersionTotal {
-            version: most_workers.version.clone(),
-            state: state.unwrap_or(VersionState::Unknown),
-            open: rows.iter().map(|it| it.open).sum(),
-            activities: 0,
-            activities_by_name: Vec::new(),
-            oldest_created_at: rows.iter().filter_map(|it| it.oldest_created_at).min(),
-            workers: most_workers.workers,
-            workers_of_any_version: most_workers.workers_of_any_version,
-            worker_ids: most_workers.worker_ids.clone(),
-        })
-    });
-    VersionSummary {
-        versions: totals.collect(),
-        complete: false,
-        incomplete_because: Some(EARLIER_RELEASE.to_owned()),
-    }
 }

@@ -6,7 +6,7 @@ use super::super::failures::tests::{end_with, history};
 use super::*;
 use crate::rewind::plan;
 
-const LEVEL: FeatureLevel = FeatureLevel::CURRENT;
+const LEVEL: crate::FeatureLevel = crate::FeatureLevel::CURRENT;
 const THROWN: &str = "self._generator.throw(error)";
 const SENT: &str = "self._generator.send(result)";
 
@@ -23,7 +23,7 @@ fn subject(status: Status, words: &str) -> Subject {
 fn advice(words: &str, message: &str, stack: &str) -> String {
     let mut subject = subject(Status::Failed, words);
     subject.events.push(end_with(message, stack));
-    let advice = advise(&subject, LEVEL).expect("it has failed");
+    let advice = advise(&subject).expect("it has failed");
     let plan = plan(&subject, &advice.options(), LEVEL, Timestamp::EPOCH);
     assert_eq!(
         plan.expect("possible").runs_nothing,
@@ -135,7 +135,7 @@ fn a_parent_shows_what_it_has_made_of_its_child() {
         (Status::Terminated, "end:2", State::Abandoned, false),
     ] {
         let parent = subject(status, &format!("| start child:1 {rest}"));
-        let call = parent_call(&parent, &child, LEVEL).expect("it was called");
+        let call = parent_call(&parent, &child).expect("it was called");
         assert_eq!(
             (call.state, call.has_result()),
             (state, has_result),
@@ -143,7 +143,7 @@ fn a_parent_shows_what_it_has_made_of_its_child() {
         );
     }
     let unrelated = subject(Status::Running, "| start run:1");
-    assert_eq!(parent_call(&unrelated, &child, LEVEL), None);
+    assert_eq!(parent_call(&unrelated, &child), None);
 }
 
 #[test]

@@ -6,10 +6,10 @@ use super::super::failures::tests::history;
 use super::*;
 
 fn removed(words: &str, status: Status, from: FromStep) -> Result<String, Obstacle> {
-    let scope = (&RewindOptions::from(from), Undo::UnhandledFailures);
-    let cut = Cut::of(&history(words), status, scope, FeatureLevel::CURRENT)?;
+    let options = &RewindOptions::from(from);
+    let cut = Cut::of(&history(words), status, options, FeatureLevel::CURRENT)?;
     let words: Vec<&str> = words.split_whitespace().collect();
-    let removed: Vec<&str> = cut.places.into_iter().map(|it| words[it]).collect();
+    let removed: Vec<&str> = cut.indexes.into_iter().map(|it| words[it]).collect();
     Ok(removed.join(" "))
 }
 
@@ -119,7 +119,7 @@ fn events_after_the_step_are_dropped_unless_a_remaining_decision_follows_them() 
 }
 
 #[test]
-fn a_step_that_the_history_lacks_is_refused() {
+fn a_step_that_the_history_lacks_is_rejected() {
     let history = "| start run:1:a | done:1 run:2:b call:3 | failed:2 end:4";
     for (from, obstacle) in [
         (FromStep::first("Other"), Obstacle::NoSuchStep),
@@ -163,12 +163,11 @@ fn the_steps_after_the_end_are_removed_with_the_termination() {
         ),
     ] {
         let words = format!("| start run:1 | {last_turn}");
-        let scope = (options, Undo::UnhandledFailures);
-        let cut = Cut::of(&history(&words), status, scope, FeatureLevel::CURRENT);
+        let cut = Cut::of(&history(&words), status, options, FeatureLevel::CURRENT);
         let words = Vec::from_iter(words.split_whitespace());
         let removed = cut
             .expect("possible")
-            .places
+            .indexes
             .into_iter()
             .map(|it| words[it]);
         assert_eq!(Vec::from_iter(removed).join(" "), expected);

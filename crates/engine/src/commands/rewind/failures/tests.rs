@@ -95,8 +95,8 @@ fn creation(input: Option<&[u8]>) -> Creation {
 fn check(history: &str, gone: &str) {
     let words: Vec<&str> = history.split_whitespace().collect();
     let events: Vec<Bytes> = words.iter().map(|word| event(word)).collect();
-    let places = undone(&events, Undo::UnhandledFailures, FeatureLevel::V0_3, None).places;
-    let found: Vec<&str> = places.into_iter().map(|place| words[place]).collect();
+    let indexes = undone(&events, None).indexes;
+    let found: Vec<&str> = indexes.into_iter().map(|index| words[index]).collect();
     assert_eq!(found.join(" "), gone, "of {history}");
 }
 

@@ -2,12 +2,11 @@
 
 use longhaul_types::{ExecutionId, InstanceId};
 
-use super::super::failures::undone;
 use super::*;
-use crate::command::Undo;
 use crate::history::entity_event::{self, OperationText};
 use crate::history::event;
 use crate::instance::{Status, Tags};
+use crate::legacy::every_failure;
 use crate::message::Creation;
 use crate::rewind::{FromStep, Leftovers, Subject, plan};
 
@@ -61,28 +60,25 @@ fn called(id: i32, request_id: &str) -> Bytes {
 }
 
 fn past(events: &[Bytes]) -> Past {
-    Past::of(
-        events,
-        undone(events, Undo::EveryFailure, crate::FeatureLevel::V0_3, None).places,
-    )
+    Past::of(events, every_failure(events).indexes)
 }
 
-/// Returns the places of the events that stay.
+/// Returns the indexes of the events that stay.
 fn kept(events: &[Bytes]) -> Vec<usize> {
     let past = past(events);
-    let places = 0..events.len();
-    places
-        .filter(|place| !past.removed.contains(place))
+    let indexes = 0..events.len();
+    indexes
+        .filter(|index| !past.removed.contains(index))
         .collect()
 }
 
-/// Returns the places of scheduled activities without a result.
+/// Returns the indexes of scheduled activities without a result.
 fn open(events: &[Bytes]) -> Vec<usize> {
     let past = past(events);
     let open = past.activities.into_values().flatten();
-    let mut places: Vec<usize> = open.map(|it| it.place).collect();
-    places.sort_unstable();
-    places
+    let mut indexes: Vec<usize> = open.map(|it| it.index).collect();
+    indexes.sort_unstable();
+    indexes
 }
 
 #[test]
@@ -221,7 +217,7 @@ fn sections_are_those_that_were_granted_and_not_left() {
     assert_eq!(kept(&events), [0, 1, 2, 3, 4, 5, 7]);
 
     // Unlocks in turns after the rewind take effect.
-    let kept = kept(&events).into_iter().map(|place| events[place].clone());
+    let kept = kept(&events).into_iter().map(|index| events[index].clone());
     let mut again: Vec<Bytes> = kept.collect();
     again.extend([turn(), left("s", "@b@2"), turn(), end()]);
     assert_eq!(inside(&again), [section("s", &["@c@3"])]);
@@ -289,7 +285,7 @@ fn timers_calls_and_locks_without_an_answer_are_found_in_their_places() {
     let mut open: Vec<(usize, &str)> = past
         .requests
         .iter()
-        .map(|(id, (place, _))| (*place, &**id))
+        .map(|(id, (index, _))| (*index, &**id))
         .collect();
     open.sort_unstable();
     assert_eq!(open, [(2, "z"), (5, "wanted"), (7, "a")]);

@@ -83,14 +83,14 @@ impl World {
             return Ok(());
         };
         let siblings = tasks.iter().filter(|it| it.instance == task.instance);
-        let place = siblings.take_while(|it| it.number != task.number).count();
+        let index = siblings.take_while(|it| it.number != task.number).count();
         let text = self.spelled(&task.instance);
         let instance = self.engine.instance(&text).expect("it has activities");
         let (seq, activity) = instance
             .activities
             .inline
             .iter()
-            .nth(place)
+            .nth(index)
             .expect("as many");
         let (seq, activity) = (*seq, activity.clone());
         self.agree("an activity", &task.event, &observe::event(&activity.event))?;
@@ -223,10 +223,10 @@ impl World {
         let text = self.spelled(id);
         let mut timers: Vec<_> = self.model.timers();
         timers.retain(|(of, _, at)| of == id && *at == due);
-        let place = timers.iter().position(|(_, it, _)| *it == number);
+        let index = timers.iter().position(|(_, it, _)| *it == number);
         let mut seen = self.engine.timers(&text);
         seen.retain(|(at, ..)| *at == due);
-        let Some((_, _, timer)) = place.and_then(|place| seen.get(place)) else {
+        let Some((_, _, timer)) = index.and_then(|index| seen.get(index)) else {
             return;
         };
         self.old_timers.push((id.to_owned(), number, timer.clone()));

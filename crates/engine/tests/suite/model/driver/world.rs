@@ -417,12 +417,12 @@ impl World {
     fn release(&mut self, id: &str, number: u64, due: Timestamp) {
         let mut alike = self.model.scheduled_operations();
         alike.retain(|(of, _, at)| of == id && *at == due);
-        let place = alike.iter().position(|(_, it, _)| *it == number);
+        let index = alike.iter().position(|(_, it, _)| *it == number);
         let key = key(id);
         let entity = self.engine.tables(id).entities.get(&key);
         let scheduled = entity.map(|it| it.scheduled.inline.iter());
         let mut scheduled = scheduled.into_iter().flatten().filter(|it| it.1.due == due);
-        let found = place.and_then(|place| scheduled.nth(place));
+        let found = index.and_then(|index| scheduled.nth(index));
         let Some(seq) = found.map(|(seq, _)| *seq) else {
             return;
         };
@@ -487,7 +487,7 @@ impl World {
         }
     }
 
-    /// Delivers messages after a gap, which the receiver must refuse.
+    /// Delivers messages after a gap, which the receiver must reject.
     fn deliver_too_early(&mut self, pick: usize) {
         if let Some(road) = self.road(pick) {
             let next = self.engine.received(road) + 1;

@@ -108,7 +108,7 @@ impl Model {
     }
 
     /// Fails the task of a child whose id is invalid.
-    pub(super) fn refuse_child(&mut self, parent: &str, of: i32) {
+    pub(super) fn reject_child(&mut self, parent: &str, of: i32) {
         let execution = self.instances[parent].execution.clone();
         let failure = Failure::ByServer;
         let failed = Event::inbound(What::ChildFailed { of, failure });

@@ -163,9 +163,9 @@ impl Model {
             entity.queue.push_front(Queued::Operation(operation));
         } else {
             let end = entity.queue.len();
-            let place = entity.request_of(operation.request.caller.as_ref());
-            let place = place.unwrap_or(end);
-            entity.queue.insert(place, Queued::Operation(operation));
+            let index = entity.request_of(operation.request.caller.as_ref());
+            let index = index.unwrap_or(end);
+            entity.queue.insert(index, Queued::Operation(operation));
         }
     }
 

@@ -8,8 +8,8 @@ use crate::model::values::{Event, What};
 /// The part of a history that a rewind removes.
 #[derive(Default)]
 pub(super) struct Undone {
-    /// Places of failures, of the requests that failed, of their last timers, and of the decisions of the last turn.
-    pub(super) places: BTreeSet<usize>,
+    /// Indexes of failures, of the requests that failed, of their last timers, and of the decisions of the last turn.
+    pub(super) indexes: BTreeSet<usize>,
     /// Action ids of the timers among them. Later actions move down into these gaps.
     pub(super) timers: BTreeSet<i32>,
 }
@@ -22,11 +22,11 @@ struct Pause {
     is_immediate: bool,
 }
 
-/// The retries in a history. Each map is by the place of a failure.
+/// The retries in a history. Each map is by the index of a failure.
 struct Retries<'a> {
     history: &'a [Event],
     pauses: BTreeMap<usize, Pause>,
-    /// Places of the next attempts.
+    /// Indexes of the next attempts.
     attempts: BTreeMap<usize, usize>,
 }
 
@@ -40,8 +40,8 @@ pub(super) fn undone(history: &[Event], is_upgraded: bool) -> Undone {
     let last = turn_of(history, end);
     let last_pauses = retries.last_pauses(last);
     let decides = |turn: &usize| {
-        let mut new = decisions(history, *turn).filter(|place| !retries.is_attempt(*place));
-        new.any(|place| !is_timer(&history[place])) || retries.spare_timers(*turn, &last_pauses) > 0
+        let mut new = decisions(history, *turn).filter(|index| !retries.is_attempt(*index));
+        new.any(|index| !is_timer(&history[index])) || retries.spare_timers(*turn, &last_pauses) > 0
     };
     let last_decision = (0..last).rev().find(decides);
     let mut undone = Undone::default();
@@ -52,27 +52,27 @@ pub(super) fn undone(history: &[Event], is_upgraded: bool) -> Undone {
         if retries.attempts.contains_key(failure) || Some(turn_of(history, seen)) <= last_decision {
             continue;
         }
-        undone.places.insert(*failure);
+        undone.indexes.insert(*failure);
         // A child is not created again but rewound.
         let request = of.filter(|of| !matches!(history[*of].what, What::ChildCreated { .. }));
-        undone.places.extend(request);
+        undone.indexes.extend(request);
         if let Some(pause) = pause {
-            undone.places.insert(pause.created);
-            undone.places.extend(pause.fired);
+            undone.indexes.insert(pause.created);
+            undone.indexes.extend(pause.fired);
             undone.timers.insert(history[pause.created].id);
         }
     }
-    if !undone.places.is_empty() {
-        undone.places.extend(decisions(history, last));
+    if !undone.indexes.is_empty() {
+        undone.indexes.extend(decisions(history, last));
     }
     undone
 }
 
-/// Returns the places of the decisions that the last turn has made after it had decided to end.
+/// Returns the indexes of the decisions that the last turn has made after it had decided to end.
 pub(super) fn after_the_end(history: &[Event]) -> Vec<usize> {
     let end = history.len() - 1;
     let last_turn = decisions(history, turn_of(history, end));
-    let is_later = |place: &usize| (0..history[*place].id).contains(&history[end].id);
+    let is_later = |index: &usize| (0..history[*index].id).contains(&history[end].id);
     last_turn.filter(is_later).collect()
 }
 
@@ -103,7 +103,7 @@ impl Undone {
     /// Returns the rest of the history, without its end, and with the old ids.
     pub(super) fn without(&self, history: &[Event]) -> Vec<Event> {
         let kept = history.iter().enumerate().filter(|(at, event)| {
-            !matches!(event.what, What::ExecutionCompleted { .. }) && !self.places.contains(at)
+            !matches!(event.what, What::ExecutionCompleted { .. }) && !self.indexes.contains(at)
         });
         kept.map(|(_, event)| event.clone()).collect()
     }
@@ -125,8 +125,8 @@ impl<'a> Retries<'a> {
             .filter_map(|(failure, of)| Some((*failure, &history[(*of)?].what)))
             .filter(|(_, request)| !matches!(request, What::Operation(_)))
             .collect();
-        for (place, event) in history.iter().enumerate() {
-            let before = requests.range(..place);
+        for (index, event) in history.iter().enumerate() {
+            let before = requests.range(..index);
             let open = before.filter(|(failure, _)| !retries.attempts.contains_key(failure));
             let same = open
                 .clone()
@@ -135,37 +135,37 @@ impl<'a> Retries<'a> {
                 .clone()
                 .filter(|(_, request)| is_alike(request, &event.what))
                 .filter_map(|(failure, _)| {
-                    Some((retries.resumed_before(*failure, place)?, *failure))
+                    Some((retries.resumed_before(*failure, index)?, *failure))
                 })
                 .min();
             let same = same.map(|(failure, _)| *failure);
             if let Some(failure) = same.or(resumed.map(|(_, failure)| failure)) {
-                retries.attempts.insert(failure, place);
+                retries.attempts.insert(failure, index);
             } else if is_upgraded && is_timer(event) {
-                let mut failures = requests.range(..place).map(|(failure, _)| *failure);
+                let mut failures = requests.range(..index).map(|(failure, _)| *failure);
                 let first_without = failures.find(|failure| {
-                    turn_of(history, *failure) == turn_of(history, place)
+                    turn_of(history, *failure) == turn_of(history, index)
                         && !retries.pauses.contains_key(failure)
                 });
                 retries
                     .pauses
-                    .extend(first_without.map(|it| (it, pause(history, place))));
+                    .extend(first_without.map(|it| (it, pause(history, index))));
             }
         }
         retries
     }
 
-    /// Returns where the delay after a failure has ended, if that was before `place` and in its turn.
-    fn resumed_before(&self, failure: usize, place: usize) -> Option<usize> {
+    /// Returns where the delay after a failure has ended, if that was before `index` and in its turn.
+    fn resumed_before(&self, failure: usize, index: usize) -> Option<usize> {
         let pause = self.pauses.get(&failure).filter(|it| !it.is_immediate)?;
-        let turn = turn_of(self.history, place);
+        let turn = turn_of(self.history, index);
         pause
             .fired
-            .filter(|fired| *fired < place && turn_of(self.history, *fired) == turn)
+            .filter(|fired| *fired < index && turn_of(self.history, *fired) == turn)
     }
 
-    fn is_attempt(&self, place: usize) -> bool {
-        self.attempts.values().any(|it| *it == place)
+    fn is_attempt(&self, index: usize) -> bool {
+        self.attempts.values().any(|it| *it == index)
     }
 
     /// Returns the timers after which a retry policy has given up.
@@ -197,7 +197,7 @@ impl<'a> Retries<'a> {
     }
 }
 
-/// Describes the timer that is created at a place.
+/// Describes the timer that is created at an index.
 fn pause(history: &[Event], created: usize) -> Pause {
     let What::TimerCreated { due } = history[created].what else {
         unreachable!("only timers are pauses");
@@ -216,30 +216,30 @@ fn is_timer(event: &Event) -> bool {
     matches!(event.what, What::TimerCreated { .. })
 }
 
-/// Returns the places of the actions of a turn, except for the end.
+/// Returns the indexes of the actions of a turn, except for the end.
 fn decisions(history: &[Event], turn: usize) -> impl Iterator<Item = usize> {
-    (0..history.len()).filter(move |place| {
-        let event = &history[*place];
+    (0..history.len()).filter(move |index| {
+        let event = &history[*index];
         let is_end = matches!(event.what, What::ExecutionCompleted { .. });
-        event.id >= 0 && !is_end && turn_of(history, *place) == turn
+        event.id >= 0 && !is_end && turn_of(history, *index) == turn
     })
 }
 
 /// Returns how many events may have let the orchestrator continue in a turn. A rewind counts for the turn after it.
 fn inputs(history: &[Event], turn: usize) -> usize {
-    let counts = |(place, event): &(usize, &Event)| match event.what {
-        What::ExecutionRewound(_) => turn_of(history, *place) + 1 == turn,
+    let counts = |(index, event): &(usize, &Event)| match event.what {
+        What::ExecutionRewound(_) => turn_of(history, *index) + 1 == turn,
         What::OrchestratorStarted
         | What::ExecutionSuspended(_)
         | What::ExecutionResumed(_)
         | What::ExecutionTerminated { .. }
         | What::ExecutionCompleted { .. } => false,
-        _ => event.id < 0 && turn_of(history, *place) == turn,
+        _ => event.id < 0 && turn_of(history, *index) == turn,
     };
     history.iter().enumerate().filter(counts).count()
 }
 
-/// Returns the places of every failure of an activity and of its request. Used by a deliberate mistake of the model.
+/// Returns the indexes of every failure of an activity and of its request. Used by a deliberate mistake of the model.
 pub(super) fn every_failure(history: &[Event]) -> BTreeSet<usize> {
     let tasks = failures(history).into_iter();
     let tasks = tasks.filter(|(at, _)| matches!(history[*at].what, What::TaskFailed { .. }));
@@ -249,13 +249,13 @@ pub(super) fn every_failure(history: &[Event]) -> BTreeSet<usize> {
 }
 
 /// Returns the number of the turn that an event is part of, counted from 1.
-fn turn_of(history: &[Event], place: usize) -> usize {
-    let before = history[..=place].iter();
+fn turn_of(history: &[Event], index: usize) -> usize {
+    let before = history[..=index].iter();
     let turns = before.filter(|event| event.what == What::OrchestratorStarted);
     turns.count()
 }
 
-/// Returns the places of failures, each with the place of the request that failed: the last one before it without a
+/// Returns the indexes of failures, each with the index of the request that failed: the last one before it without a
 /// result.
 fn failures(history: &[Event]) -> BTreeMap<usize, Option<usize>> {
     let mut tasks: BTreeMap<i32, Vec<usize>> = BTreeMap::new();

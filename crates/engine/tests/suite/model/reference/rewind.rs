@@ -67,10 +67,10 @@ impl Model {
         let instance = self.instance(id);
         let old_history = instance.history.clone();
         if withdraws {
-            let removed = undone.places.iter().map(|place| &old_history[*place].what);
+            let removed = undone.indexes.iter().map(|index| &old_history[*index].what);
             instance.withdrawn.extend(removed.filter_map(as_message));
         }
-        let failed_children = failed_children(&instance.history, &undone.places);
+        let failed_children = failed_children(&instance.history, &undone.indexes);
         let children = waited_for(&undone.without(&instance.history));
         let old_execution = std::mem::replace(&mut instance.execution, execution);
         instance.history = undone.rest(&instance.history);
@@ -154,8 +154,8 @@ impl Model {
     /// Returns whether a decision repeats a signal or an event of the turn that failed, and forgets that one.
     pub(super) fn was_withdrawn(&mut self, id: &str, decided: &What) -> bool {
         let (withdrawn, message) = (&mut self.instance(id).withdrawn, as_message(decided));
-        let place = withdrawn.iter().position(|it| Some(it) == message.as_ref());
-        place.map(|it| withdrawn.remove(it)).is_some()
+        let index = withdrawn.iter().position(|it| Some(it) == message.as_ref());
+        index.map(|it| withdrawn.remove(it)).is_some()
     }
 
     fn undone(&self, instance: &Instance) -> Undone {
@@ -166,17 +166,17 @@ impl Model {
         let follows_timers = self.is_upgraded() && !self.slips(Slip::RewindKeepsLastTimers);
         let mut undone = undone(history, follows_timers);
         if self.slips(Slip::RewindKeepsFailures) {
-            let is_child = |place: &usize| matches!(history[*place].what, What::ChildFailed { .. });
-            undone.places.retain(is_child);
+            let is_child = |index: &usize| matches!(history[*index].what, What::ChildFailed { .. });
+            undone.indexes.retain(is_child);
         }
         if self.slips(Slip::RewindForgetsWhatWasHandled) {
-            undone.places.extend(every_failure(history));
+            undone.indexes.extend(every_failure(history));
         }
         if self.slips(Slip::RewindLeavesGapsInIds) {
             undone.timers.clear();
         }
         if self.level > FeatureLevel::V0_5 {
-            undone.places.extend(after_the_end(history));
+            undone.indexes.extend(after_the_end(history));
         }
         undone
     }
@@ -208,7 +208,7 @@ impl Model {
             unreachable!("only children are waited for");
         };
         if !may_be_an_instance(&child) {
-            self.refuse_child(id, task);
+            self.reject_child(id, task);
             return;
         }
         let number = self.number();
@@ -316,7 +316,7 @@ impl Model {
             };
             let children = self.children_after_rewind(instance);
             let distinct: BTreeSet<&Id> = children.iter().collect();
-            let mut removed = self.undone(instance).places.into_iter();
+            let mut removed = self.undone(instance).indexes.into_iter();
             let withdraws_child = self.reopens()
                 && removed.any(|it| matches!(instance.history[it].what, What::ChildCreated { .. }));
             if distinct.len() < children.len()
@@ -369,7 +369,7 @@ fn child_id(what: &What) -> Id {
 
 /// Returns the ids of actions whose child has failed, if that failure is undone.
 fn failed_children(history: &[Event], undone: &BTreeSet<usize>) -> Vec<i32> {
-    let undone = undone.iter().map(|place| &history[*place].what);
+    let undone = undone.iter().map(|index| &history[*index].what);
     let failed = undone.filter_map(|what| match what {
         What::ChildFailed { of, .. } => Some(*of),
         _ => None,

@@ -30,7 +30,7 @@ pub(super) struct Task {
 pub(crate) struct TurnItem {
     pub(crate) instance: Id,
     pub(crate) execution: Id,
-    /// The history without ExecutionRewound events, which some workers refuse.
+    /// The history without ExecutionRewound events, which some workers reject.
     pub(crate) past: Vec<Event>,
     /// The new events after OrchestratorStarted.
     pub(crate) new: Vec<Event>,
@@ -353,7 +353,7 @@ impl Model {
         };
         parent.history.push(Event::decided(action, at, created));
         if !may_be_an_instance(&child) {
-            self.refuse_child(id, action);
+            self.reject_child(id, action);
             return;
         }
         let waiting = Waiting {

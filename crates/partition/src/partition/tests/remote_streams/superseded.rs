@@ -113,8 +113,8 @@ async fn a_leader_whose_disk_delays_a_split_reports_the_upper_half_and_leases_no
 
     let request = LeasesRequest {
         partition: PartitionId(1),
-        range: Some(upper),
-        term: Some(1),
+        range: upper,
+        term: 1,
     };
     assert_eq!(busy.reported(request).await, busy.leases[1..]);
     assert_eq!(busy.claim(), [""; 0]);
@@ -136,8 +136,8 @@ async fn a_leader_reports_its_leases_to_a_successor_before_it_has_stepped_down()
     let term = busy.leader().partition().leadership().borrow().term;
     let request = LeasesRequest {
         partition: PARTITION,
-        range: Some(HashRange::around(0, 0)),
-        term: Some(term + 1),
+        range: HashRange::around(0, 0),
+        term: term + 1,
     };
     assert_eq!(busy.reported(request).await, busy.leases);
     assert_eq!(busy.claim(), [""; 0]);
@@ -150,8 +150,8 @@ async fn the_late_request_of_a_deposed_leader_changes_nothing() {
     let partition = busy.leader().partition();
     let request = LeasesRequest {
         partition: PARTITION,
-        range: Some(HashRange::around(0, 0)),
-        term: Some(partition.leadership().borrow().term - 1),
+        range: HashRange::around(0, 0),
+        term: partition.leadership().borrow().term - 1,
     };
     assert_eq!(busy.reported(request).await, []);
     assert!(busy.leases.iter().all(|lease| partition.knows(*lease)));

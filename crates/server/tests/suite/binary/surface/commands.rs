@@ -1,19 +1,11 @@
 //! Lists the commands and options of a binary by reading its help.
 //!
-//! Up to release 0.4.0, each command describes all of its options. Later releases describe the common options only in
-//! the top-level help, and each command names the ones that it accepts.
+//! Only the top-level help describes the common options, and each command names the ones that it accepts.
 
 use super::{Build, REQUIRES, Surface};
 
 /// Commands that work, although the help of their parents does not list them.
-const HIDDEN_COMMANDS: &[&str] = &[
-    "bench empty-server",
-    "cluster members",
-    "entity clean",
-    "kubernetes",
-    "probe",
-    "version",
-];
+const HIDDEN_COMMANDS: &[&str] = &["bench empty-server", "kubernetes", "probe", "version"];
 
 /// The beginning of the heading above the common options.
 const COMMON: &str = "Common options";

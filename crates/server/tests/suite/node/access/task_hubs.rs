@@ -152,18 +152,3 @@ async fn a_maintainer_sets_limits_in_its_own_task_hub_only() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn no_key_of_a_maintainer_is_stored_while_release_0_3_may_have_to_read_it() {
-    let node =
-        Guarded::start(|config| config.node.compatible_with = longhaul_types::Release::V0_3).await;
-    node.key("shop", "contributor", &["orders"], None).await;
-    let team = json!({ "name": "team", "role": "maintainer", "hubs": ["orders"] });
-    let (status, refusal) = node
-        .ask(Some(&node.admin), Method::POST, "/api/v1/keys", Some(team))
-        .await;
-    assert_eq!(status, StatusCode::CONFLICT, "{refusal}");
-    assert!(
-        refusal.to_string().contains("finish the upgrade"),
-        "{refusal}"
-    );
-}

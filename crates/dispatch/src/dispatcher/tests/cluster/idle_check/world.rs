@@ -4,6 +4,7 @@ use std::future::{pending, ready};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Waker};
 
+use futures::future::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -57,7 +58,7 @@ impl World {
                 from,
                 nodes: nodes.clone(),
             });
-            let claims = Claims::start(&streams[from.0 as usize], one_partition().into(), links);
+            let claims = Claims::start(&streams[from.0 as usize], links);
             claims.link_opened(link(to));
             claims
         });

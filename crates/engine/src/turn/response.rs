@@ -1,11 +1,11 @@
-//! A worker's answer to a turn, as decoded by the frontend.
+//! A worker's response to a turn, as decoded by the frontend.
 
 use bytes::Bytes;
 use longhaul_types::Timestamp;
 
 use crate::instance::{Status, Tags};
 
-/// A worker's answer to a turn.
+/// A worker's response to a turn.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
     /// The actions that it decided on, in order.

@@ -6,7 +6,6 @@ use longhaul_types::InstanceId;
 
 use super::children::Reaction;
 use super::plan::Condition;
-use crate::FeatureLevel;
 use crate::cause::Cause;
 use crate::instance::Status;
 use crate::rewind::RewindOptions;
@@ -29,7 +28,6 @@ pub struct PlannedChild {
     pub condition: Condition,
     pub(super) call: CallState,
     pub(super) reopen: bool,
-    pub(super) level: FeatureLevel,
 }
 
 /// The state of the call that a parent has made.
@@ -41,8 +39,6 @@ pub(super) enum CallState {
     Open,
     /// Its child has failed.
     Failed,
-    /// The same, but this level does not recognise the child.
-    Unrecognised,
     /// The instance with its id stems from another call.
     Displaced,
 }
@@ -77,12 +73,10 @@ pub enum Restart {
     Replaced,
     /// The rewind goes back to before its call.
     CalledAgain,
-    /// The cluster lacks [`longhaul_types::Feature::RewindKeepsCompletedChildren`].
-    NeedsUpgrade,
 }
 
 impl PlannedChild {
-    /// Returns the options with which the child is rewound if its fate is [`ChildFate::Rewound`] or [`ChildFate::Reopened`].
+    /// Returns the options with which the child is rewound if its outcome is [`ChildFate::Rewound`] or [`ChildFate::Reopened`].
     #[must_use]
     pub fn options(&self) -> RewindOptions {
         RewindOptions {
@@ -102,13 +96,9 @@ impl PlannedChild {
         let is_child = found.may_be_child_of(parent);
         let restart = match self.call {
             CallState::Open | CallState::Failed if is_child => {
-                return self.fate_by_status(found.status);
+                return self.outcome_by_status(found.status);
             }
             CallState::Removed => Restart::CalledAgain,
-            CallState::Unrecognised if is_child && found.status == Status::Terminated => {
-                Restart::Terminated
-            }
-            CallState::Unrecognised if is_child => Restart::NeedsUpgrade,
             _ => Restart::Replaced,
         };
         match found.status.is_terminal() {
@@ -117,18 +107,15 @@ impl PlannedChild {
         }
     }
 
-    fn fate_by_status(&self, status: Status) -> ChildFate {
+    fn outcome_by_status(&self, status: Status) -> ChildFate {
         let failed = self.call == CallState::Failed;
-        let reaction = Reaction::of(status, failed, self.reopen, self.level);
+        let reaction = Reaction::of(status, failed, self.reopen);
         match (reaction, status) {
             (Reaction::Rewind, Status::Terminated) => ChildFate::Reopened,
             (Reaction::Rewind, _) => ChildFate::Rewound,
             (Reaction::Continue, _) => ChildFate::Continues,
             (Reaction::ReportEnd, Status::Completed) => ChildFate::GivesResult,
             (Reaction::ReportEnd, _) => ChildFate::GivesFailure,
-            (Reaction::StartAgain, Status::Completed) => {
-                ChildFate::StartsAgain(Restart::NeedsUpgrade)
-            }
             (Reaction::StartAgain, _) => ChildFate::StartsAgain(Restart::Terminated),
         }
     }

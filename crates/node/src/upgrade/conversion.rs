@@ -1,0 +1,162 @@
+//! Converts a data directory that is older than the baseline.
+//!
+//! The conversion only raises the directory's format, after which the log and the store write files that its release cannot read. An
+//! operator who has skipped a release in a rolling upgrade needs to go back, so a member first checks what the others run.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use futures::future::join_all;
+use longhaul_cluster::catalog::Catalog;
+use longhaul_cluster::meta;
+use longhaul_peer::{Class, Links, OpenError, Refusal};
+use longhaul_types::{NodeId, Release};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::data_dir::DataDir;
+use crate::formats::Formats;
+use crate::membership::Member;
+
+/// How long another node has to answer. It is longer than the wait after a rejected link.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Pause between two rounds of calls.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// Interval of the log lines that say what the conversion waits for.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What a call to another node has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Probe {
+    /// It speaks the baseline protocol.
+    Compatible,
+    /// It runs, but does not accept this node.
+    Rejected,
+    Unreachable,
+}
+
+/// Raises the format of an old directory to the baseline, once a majority of the members speaks the baseline protocol.
+///
+/// # Errors
+/// A member is older than that, or the directory cannot be read or written.
+pub(crate) async fn convert(
+    data: &mut DataDir,
+    member: &Member,
+    links: &dyn Links,
+) -> anyhow::Result<()> {
+    let format = data.identity().format;
+    if format >= Formats::BASELINE.directory {
+        return Ok(());
+    }
+    if member.among_others {
+        let stored = meta::read_checkpoint(data.catalog_file())
+            .context("this node's copy of the catalog cannot be read")?;
+        let majority = wait_for_majority(member, stored.as_deref(), links);
+        let agreed = unless_older(links, majority).await;
+        agreed.context("the data directory was not converted, so its release can still open it")?;
+    }
+    data.raise_format(Formats::BASELINE.directory)?;
+    tracing::info!(
+        from = format,
+        to = Formats::BASELINE.directory,
+        "converted the data directory; releases older than {} can no longer open it",
+        Release::V0_5
+    );
+    Ok(())
+}
+
+/// Waits for `step`, which a member that is older than the baseline could hold up forever.
+///
+/// # Errors
+/// Such a member has called this node. The error has the upgrade step.
+pub(crate) async fn unless_older<T>(
+    links: &dyn Links,
+    step: impl Future<Output = T>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        biased;
+        done = step => Ok(done),
+        node = links.older_member() => Err(anyhow!(Refusal::Older(node))),
+    }
+}
+
+async fn wait_for_majority(member: &Member, stored: Option<&Catalog>, links: &dyn Links) {
+    let mut logged = Instant::now();
+    loop {
+        let others = member.locate_others(stored);
+        let members = stored.map_or(others.len() + 1, count_members);
+        let probes = join_all(others.iter().map(|node| probe(links, *node))).await;
+        if may_convert(members, &probes) {
+            return;
+        }
+        if logged.elapsed() >= LOG_INTERVAL {
+            let missing = others
+                .iter()
+                .zip(&probes)
+                .filter(|(_, it)| **it != Probe::Compatible);
+            tracing::warn!(
+                missing = ?BTreeSet::from_iter(missing.map(|(node, _)| node.0)),
+                "waiting to convert the data directory until a majority of the nodes runs {} or later, and none runs an older \
+                 release; start the other nodes on {}",
+                Release::V0_5,
+                Release::Current
+            );
+            logged = Instant::now();
+        }
+        sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// Counts the members, without those that have lost their data and will never answer.
+fn count_members(catalog: &Catalog) -> usize {
+    let members = catalog.members.present();
+    members.filter(|(_, it)| it.replaced_by.is_none()).count()
+}
+
+async fn probe(links: &dyn Links, node: NodeId) -> Probe {
+    match timeout(ANSWER_TIMEOUT, links.open(node, Class::Raft)).await {
+        Ok(Ok(_)) => Probe::Compatible,
+        Ok(Err(OpenError::Refused { refusal, .. })) if refusal.is_about_versions() => {
+            Probe::Rejected
+        }
+        Ok(Err(_)) | Err(_) => Probe::Unreachable,
+    }
+}
+
+/// Decides from the probes of the other nodes. A node that rejects this one calls it soon, and so shows that it is older.
+fn may_convert(members: usize, probes: &[Probe]) -> bool {
+    let compatible = probes.iter().filter(|it| **it == Probe::Compatible).count();
+    compatible + 1 > members / 2 && !probes.contains(&Probe::Rejected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Probe::{Compatible, Rejected, Unreachable};
+    use super::*;
+
+    #[test]
+    fn a_directory_is_converted_once_a_majority_is_compatible_and_no_node_rejects_it() {
+        for (members, probes, expected) in [
+            (1, &[][..], true),
+            (2, &[Unreachable], false),
+            (2, &[Compatible], true),
+            (3, &[Unreachable, Unreachable], false),
+            (3, &[Compatible, Unreachable], true),
+            (3, &[Compatible, Rejected], false),
+            (
+                5,
+                &[Compatible, Unreachable, Unreachable, Unreachable],
+                false,
+            ),
+            (5, &[Compatible, Compatible, Unreachable, Unreachable], true),
+        ] {
+            assert_eq!(
+                may_convert(members, probes),
+                expected,
+                "{members} {probes:?}"
+            );
+        }
+    }
+}
