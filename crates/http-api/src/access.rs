@@ -23,7 +23,7 @@ use longhaul_http_types::{About, ErrorCode, Phrase, phrase};
 use longhaul_types::excerpt;
 
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Settings};
+use crate::state::{ApiState, Settings};
 
 /// The clients that can reach the port on which a request arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -220,13 +220,9 @@ pub async fn check_host(
 }
 
 /// Middleware that refuses disallowed requests and adds security headers to every response.
-pub(crate) async fn guard(
-    State(dashboard): State<Dashboard>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub(crate) async fn guard(State(api): State<ApiState>, request: Request, next: Next) -> Response {
     let reach = request.extensions().get::<Exposure>().copied();
-    let let_in = dashboard.allowed_hosts().let_in(
+    let let_in = api.allowed_hosts().let_in(
         reach.unwrap_or(Exposure::Machine),
         request.method(),
         request.uri(),

@@ -17,14 +17,14 @@ use tonic::metadata::MetadataValue;
 
 use crate::caller_trace::CallerTrace;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, to_hub};
+use crate::state::{ApiState, to_hub};
 
 /// How long a termination waits for the descendants, and how often it checks.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 const END_POLL: Duration = Duration::from_millis(10);
 
 /// Every method returns the error of the gRPC service as a [`Refusal`].
-impl Dashboard {
+impl ApiState {
     pub(crate) async fn raise_event(
         &self,
         hub: &str,

@@ -8,7 +8,7 @@ use longhaul_types::Feature;
 
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Returns the status that decides about the actions of an instance. An instance that is suspended before its first turn
 /// is `Pending` for the SDKs, but allows what a suspended one does.
@@ -23,18 +23,9 @@ pub(crate) fn status(view: &InstanceView, inspection: Option<&Inspection>) -> St
 }
 
 /// Returns the same as [`status`], and inspects the instance only if it is pending.
-pub(crate) async fn read_status(
-    dashboard: &Dashboard,
-    view: &InstanceView,
-) -> Result<Status, Refusal> {
+pub(crate) async fn read_status(api: &ApiState, view: &InstanceView) -> Result<Status, Refusal> {
     let inspection = match render::status(view.status) {
-        Status::Pending => {
-            dashboard
-                .router()
-                .client(&view.key)
-                .inspect(&view.key)
-                .await?
-        }
+        Status::Pending => api.router().client(&view.key).inspect(&view.key).await?,
         _ => None,
     };
     Ok(status(view, inspection.as_ref()))
@@ -88,9 +79,9 @@ pub(crate) fn of(status: Status) -> Actions {
 
 /// Returns the permits for an instance, which can still be terminated after it has finished if it has left work. `status` is that of
 /// [`status`].
-pub(crate) fn of_instance(dashboard: &Dashboard, view: &InstanceView, status: Status) -> Actions {
+pub(crate) fn of_instance(api: &ApiState, view: &InstanceView, status: Status) -> Actions {
     let mut actions = of(status);
-    if view.has_left_work() && dashboard.router().has(Feature::Descendants) {
+    if view.has_left_work() && api.router().has(Feature::Descendants) {
         actions.terminate = ActionPermit::yes();
     }
     actions

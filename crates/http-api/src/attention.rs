@@ -12,7 +12,7 @@ use longhaul_types::HubId;
 use longhaul_work_reports::attention::{groups, reason};
 
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of groups in an answer.
 const GROUPS_MAX: usize = 100;
@@ -42,10 +42,10 @@ pub(crate) fn shown(
 }
 
 /// Converts instances to the rows of a list, each with its reason for attention and its last error.
-pub(crate) async fn rows(dashboard: &Dashboard, views: &[InstanceView]) -> Vec<OrchestrationRow> {
+pub(crate) async fn rows(api: &ApiState, views: &[InstanceView]) -> Vec<OrchestrationRow> {
     let live = views.iter().filter(|view| !view.status.is_terminal());
     let keys = Vec::from_iter(live.map(|view| view.key.clone()));
-    let router = dashboard.router();
+    let router = api.router();
     let (flags, errors) = tokio::join!(router.flags(&keys), router.last_errors(&keys));
     let row = |view: &InstanceView| OrchestrationRow {
         attention: flags.get(&view.key).map(of_row),

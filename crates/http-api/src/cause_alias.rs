@@ -15,7 +15,7 @@ use longhaul_dispatch::TokenMac;
 use longhaul_engine::cause::{CauseId, Kept};
 use longhaul_http_types::{Cause, Redact};
 
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 const DIGITS: usize = 32;
 const ID_BITS: u32 = 80;
@@ -33,8 +33,8 @@ impl fmt::Debug for CauseAliases {
 
 impl CauseAliases {
     /// Returns the aliases of this node's cluster.
-    pub(crate) fn of_cluster(dashboard: &Dashboard) -> Self {
-        Self(*dashboard.router().token_key())
+    pub(crate) fn of_cluster(api: &ApiState) -> Self {
+        Self(*api.router().token_key())
     }
 
     /// Returns whether a text has the form of an alias, which no ID has.

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::body::{self, HasPayload};
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Extracts a JSON body.
 pub(crate) struct Body<T>(pub(crate) T);
@@ -23,20 +23,20 @@ pub(crate) struct OptionalBody<T>(pub(crate) T);
 /// Extracts query parameters.
 pub(crate) struct Query<T>(pub(crate) T);
 
-impl<T: DeserializeOwned> FromRequest<Dashboard> for Body<T> {
+impl<T: DeserializeOwned> FromRequest<ApiState> for Body<T> {
     type Rejection = Refusal;
 
-    async fn from_request(request: Request, state: &Dashboard) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, state: &ApiState) -> Result<Self, Refusal> {
         let request = buffer(request, state).await?;
         let axum::Json(body) = axum::Json::from_request(request, state).await?;
         Ok(Self(body))
     }
 }
 
-impl<T: DeserializeOwned + Default> FromRequest<Dashboard> for OptionalBody<T> {
+impl<T: DeserializeOwned + Default> FromRequest<ApiState> for OptionalBody<T> {
     type Rejection = Refusal;
 
-    async fn from_request(request: Request, state: &Dashboard) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, state: &ApiState) -> Result<Self, Refusal> {
         let request = buffer(request, state).await?;
         if request.body().size_hint().exact() == Some(0) {
             return Ok(Self(T::default()));
@@ -47,7 +47,7 @@ impl<T: DeserializeOwned + Default> FromRequest<Dashboard> for OptionalBody<T> {
 }
 
 /// Reads the body of a request into memory, within the limits of its route.
-async fn buffer(mut request: Request, dashboard: &Dashboard) -> Result<Request, Refusal> {
+async fn buffer(mut request: Request, api: &ApiState) -> Result<Request, Refusal> {
     let permit = request.extensions().get::<Arc<BodyPermit>>().cloned();
     let is_public = request.extensions().get::<Permitted>().is_none();
     let has_payload = request.extensions().get::<HasPayload>().is_some();
@@ -58,7 +58,7 @@ async fn buffer(mut request: Request, dashboard: &Dashboard) -> Result<Request, 
         let parameters = request.extract_parts::<RawPathParams>().await;
         let hub = parameters.iter().flatten().find(|(name, _)| *name == "hub");
         let hub = hub.map_or("", |(_, value)| value);
-        (dashboard.payload_body_limit(hub), permit)
+        (api.payload_body_limit(hub), permit)
     } else {
         (body::PLAIN_BYTES_MAX, permit)
     };

@@ -68,12 +68,12 @@ pub use state::{
 
 use axum::{Router, middleware};
 
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// The HTTP API of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Api {
-    dashboard: Dashboard,
+    state: ApiState,
     routes: Router,
 }
 
@@ -82,26 +82,23 @@ impl Api {
     #[must_use]
     pub fn new(setup: Setup) -> Self {
         let memory = setup.messages.clone();
-        let dashboard = Dashboard::new(setup);
+        let state = ApiState::new(setup);
         let admit: permissions::Admit = {
-            let dashboard = dashboard.clone();
-            std::sync::Arc::new(move |caller, hub| dashboard.accounts().admit(caller, hub))
+            let state = state.clone();
+            std::sync::Arc::new(move |caller, hub| state.accounts().admit(caller, hub))
         };
         let (routes, openapi) = routes::all();
         let routes = routes
             .merge(routes::description(openapi))
             .route_layer(middleware::from_fn_with_state(memory, body::hold_memory))
             .route_layer(middleware::from_fn_with_state(
-                dashboard.clone(),
+                state.clone(),
                 new_hub::catch_up,
             ))
             .route_layer(middleware::from_fn_with_state(admit, permissions::check))
-            .route_layer(middleware::from_fn_with_state(
-                dashboard.clone(),
-                access::guard,
-            ))
-            .with_state(dashboard.clone());
-        Self { dashboard, routes }
+            .route_layer(middleware::from_fn_with_state(state.clone(), access::guard))
+            .with_state(state.clone());
+        Self { state, routes }
     }
 
     /// Returns its routes: `/api`, `/v1/taskhubs` and `/openapi.json`.
@@ -109,8 +106,8 @@ impl Api {
         self.routes.clone()
     }
 
-    pub(crate) fn dashboard(&self) -> &Dashboard {
-        &self.dashboard
+    pub(crate) fn state(&self) -> &ApiState {
+        &self.state
     }
 }
 

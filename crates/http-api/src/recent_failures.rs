@@ -12,7 +12,7 @@ use crate::breakdown::{CauseCounts, add_steps};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Maximum number of causes.
 const CAUSES_MAX: usize = 10;
@@ -21,14 +21,10 @@ const VISITED_MAX: usize = 2_000;
 
 /// Returns the causes of failures in these task hubs in the last minutes, the most frequent first. Leaves out task hubs that
 /// cannot be searched, so that the rest of a page does not depend on them; `None` if nothing was found for that reason.
-pub(crate) async fn causes(
-    dashboard: &Dashboard,
-    hubs: &[Hub],
-    minutes: u32,
-) -> Option<Vec<Cause>> {
+pub(crate) async fn causes(api: &ApiState, hubs: &[Hub], minutes: u32) -> Option<Vec<Cause>> {
     let of_hubs = hubs.iter().map(|hub| async move {
-        let found = find(dashboard, hub, minutes);
-        let causes = dashboard.recent_causes();
+        let found = find(api, hub, minutes);
+        let causes = api.recent_causes();
         causes.get_sparingly((hub.id, minutes), found).await
     });
     let found = join_all(of_hubs).await;
@@ -39,8 +35,8 @@ pub(crate) async fn causes(
     (is_complete || !causes.is_empty()).then_some(causes)
 }
 
-async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, Refusal> {
-    let to = dashboard.now();
+async fn find(api: &ApiState, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, Refusal> {
+    let to = api.now();
     let (now, nanos) = to.parts();
     let from = longhaul_http_types::Time::new(now - i64::from(minutes) * 60, nanos);
     let wanted = InstanceSearch {
@@ -55,15 +51,13 @@ async fn find(dashboard: &Dashboard, hub: &Hub, minutes: u32) -> Result<Vec<Caus
         ..InstanceSearch::all_of(hub.id)
     };
     let mut counts = CauseCounts::default();
-    let visited = search::visit(dashboard.router(), &wanted, VISITED_MAX, |view| {
-        counts.add(view)
-    });
+    let visited = search::visit(api.router(), &wanted, VISITED_MAX, |view| counts.add(view));
     let reached = visited.await?;
     let from = reached.map_or(from, |it| counts.keep_after(Order::Ended, it.at));
     // The result is cached, so its filters name the period by fixed times.
     let scope = format!("root:true ended>{from} ended<{to}");
     let mut causes = counts.causes(Some(&hub.name), &scope);
     causes.truncate(CAUSES_MAX);
-    add_steps(dashboard, hub.id, &mut causes).await;
+    add_steps(api, hub.id, &mut causes).await;
     Ok(causes)
 }

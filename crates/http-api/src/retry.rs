@@ -13,7 +13,7 @@ use longhaul_partition::Awaited;
 
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 use crate::steps::Run;
 
 /// The action in the audit log when a caller gives up on held work.
@@ -34,15 +34,15 @@ pub(crate) enum Timers {
 /// # Errors
 /// `failed_precondition` if it has no such work.
 pub(crate) async fn now(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<Retried, Refusal> {
-    match hasten(dashboard, key, timers).await? {
+    match hasten(api, key, timers).await? {
         (retried, uncertain)
             if retried.steps + retried.parked == 0 && retried.mismatched.is_none() =>
         {
-            let for_entity = waits_for_held_entity(dashboard, key).await;
+            let for_entity = waits_for_held_entity(api, key).await;
             Err(for_entity
                 .filter(|_| uncertain.is_none())
                 .unwrap_or_else(|| nothing_waits(uncertain)))
@@ -57,12 +57,12 @@ pub(crate) async fn now(
 /// # Errors
 /// `failed_precondition` if it has no such work.
 pub(crate) async fn held(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     next: NextMismatch,
 ) -> Result<Retried, Refusal> {
-    let Some(mismatched) = redeliver_held(dashboard, key, next).await? else {
-        let for_entity = waits_for_held_entity(dashboard, key).await;
+    let Some(mismatched) = redeliver_held(api, key, next).await? else {
+        let for_entity = waits_for_held_entity(api, key).await;
         return Err(for_entity.unwrap_or_else(|| nothing_is_held(key)));
     };
     Ok(Retried {
@@ -76,14 +76,11 @@ pub(crate) async fn held(
 }
 
 /// Returns whether an instance has held work, or has too many activities to tell.
-pub(crate) async fn may_have_held_work(
-    dashboard: &Dashboard,
-    key: &InstanceKey,
-) -> Result<bool, Refusal> {
-    if !hub_holds(dashboard, key) {
+pub(crate) async fn may_have_held_work(api: &ApiState, key: &InstanceKey) -> Result<bool, Refusal> {
+    if !hub_holds(api, key) {
         return Ok(false);
     }
-    let Some(inspection) = dashboard.router().client(key).inspect(key).await? else {
+    let Some(inspection) = api.router().client(key).inspect(key).await? else {
         return Ok(false);
     };
     let is_held = |it: &Option<ItemStatus>| it.as_ref().is_some_and(|it| it.mismatch.is_some());
@@ -93,26 +90,26 @@ pub(crate) async fn may_have_held_work(
         || awaited.any(|it| matches!(it, Awaited::Activity { standing, .. } if is_held(standing))))
 }
 
-fn hub_holds(dashboard: &Dashboard, key: &InstanceKey) -> bool {
-    dashboard.router().partitions().hold_policy().holds(key.hub)
+fn hub_holds(api: &ApiState, key: &InstanceKey) -> bool {
+    api.router().partitions().hold_policy().holds(key.hub)
 }
 
 /// Returns the number of held items that are delivered again; `None` if there are none.
 async fn redeliver_held(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     next: NextMismatch,
 ) -> Result<Option<u64>, Refusal> {
-    let items = dashboard.router().client(key).retry_held(key, next).await?;
+    let items = api.router().client(key).retry_held(key, next).await?;
     Ok((items > 0).then_some(items.into()))
 }
 
 /// Returns the error for an instance without held work of its own, if it waits for an entity that has some.
-async fn waits_for_held_entity(dashboard: &Dashboard, key: &InstanceKey) -> Option<Refusal> {
-    if key.id.is_entity() || !hub_holds(dashboard, key) {
+async fn waits_for_held_entity(api: &ApiState, key: &InstanceKey) -> Option<Refusal> {
+    if key.id.is_entity() || !hub_holds(api, key) {
         return None;
     }
-    let mut flags = dashboard.router().flags(std::slice::from_ref(key)).await;
+    let mut flags = api.router().flags(std::slice::from_ref(key)).await;
     let flag = flags.remove(key).filter(|it| it.reason == Reason::Held)?;
     let message =
         "nothing is held in this instance, but it waits for an entity whose operations are held";
@@ -142,12 +139,12 @@ fn nothing_is_held(key: &InstanceKey) -> Refusal {
 /// # Errors
 /// `failed_precondition` if the instance cannot take a turn without new events.
 pub(crate) async fn with_replay(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<Retried, Refusal> {
     let force = Command::ForceTurn { key: key.clone() };
-    if dashboard.router().client(key).propose(force).await? != Reply::Done {
+    if api.router().client(key).propose(force).await? != Reply::Done {
         let id = key.id.as_str();
         let message = format!(
             "cannot replay instance {id:?}: only running instances can be replayed, and not those of Durable Functions"
@@ -156,7 +153,7 @@ pub(crate) async fn with_replay(
             .about("replay")
             .hint("run `longhaul instance why` to see what the instance is waiting for"));
     }
-    let (retried, _) = hasten(dashboard, key, timers).await?;
+    let (retried, _) = hasten(api, key, timers).await?;
     Ok(Retried {
         replay: Some(true),
         ..retried
@@ -165,11 +162,11 @@ pub(crate) async fn with_replay(
 
 /// Fires the timers and offers the parked and held work. Also returns the name of a step whose timer is not known to be one of a policy.
 async fn hasten(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<(Retried, Option<Phrase>), Refusal> {
-    let client = dashboard.router().client(key);
+    let client = api.router().client(key);
     let (mut steps, mut uncertain) = (0, None);
     if !key.id.is_entity()
         && let Some(history) = client.history(key).await?
@@ -191,7 +188,7 @@ async fn hasten(
         instance_id: key.id.as_str().to_owned(),
         steps,
         parked,
-        mismatched: redeliver_held(dashboard, key, NextMismatch::Holds).await?,
+        mismatched: redeliver_held(api, key, NextMismatch::Holds).await?,
         no_hold: None,
         replay: None,
     };

@@ -14,7 +14,7 @@ use longhaul_types::{HubId, InstanceId};
 
 use crate::filter::Filter;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of rounds for one page. After that, the page is returned even if it has few instances or none.
 const ROUNDS_MAX: usize = 4;
@@ -110,19 +110,19 @@ pub(crate) async fn visit(
 
 /// Calls `take` for each instance that a filter selects, as [`visit`] does, until there are about [`COUNTED_MAX`].
 pub(crate) async fn each(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     filter: &Filter,
     take: impl FnMut(&InstanceView),
 ) -> Result<Option<TimePosition>, Refusal> {
     let wanted = filter.wanted(hub);
     if let Some(id) = filter.only() {
-        let found = only(dashboard.router(), id, &wanted).await?;
+        let found = only(api.router(), id, &wanted).await?;
         found.iter().for_each(take);
         return Ok(None);
     }
-    let _permit = dashboard.budget().take().await?;
-    visit(dashboard.router(), &wanted, COUNTED_MAX, take).await
+    let _permit = api.budget().take().await?;
+    visit(api.router(), &wanted, COUNTED_MAX, take).await
 }
 
 /// Looks up the instance whose exact id a filter has. Returns it if it matches the other terms, too.

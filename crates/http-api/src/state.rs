@@ -207,7 +207,7 @@ pub(crate) struct Hub {
 
 /// Shared state of the routes. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Dashboard(Arc<Inner>);
+pub(crate) struct ApiState(Arc<Inner>);
 
 struct Inner {
     setup: Setup,
@@ -238,7 +238,7 @@ const COUNTS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum age of cached data that changes with every step of the time series.
 const PULSE_AGE: Duration = Duration::from_secs(4);
 
-impl Dashboard {
+impl ApiState {
     pub(crate) fn new(setup: Setup) -> Self {
         Self(Arc::new(Inner {
             budget: Budget::new(setup.settings.searches_per_second),

@@ -10,7 +10,7 @@ use longhaul_types::InstanceId;
 
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Maximum number of task hubs that are checked.
 const HUBS_MAX: usize = 20;
@@ -19,21 +19,21 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the error for a missing instance. It names another task hub that has this ID, if the caller may read that hub.
 pub(crate) async fn not_found(
-    dashboard: &Dashboard,
+    api: &ApiState,
     caller: &Permitted,
     hub: &Hub,
     id: &InstanceId,
 ) -> Refusal {
-    let mut others = dashboard.hubs().list();
+    let mut others = api.hubs().list();
     others
         .retain(|(other, name)| *other != hub.id && caller.in_hub(name.as_str()).has(Right::Read));
     others.truncate(HUBS_MAX);
     let lookups = others.into_iter().map(|(other, name)| async move {
         let key = InstanceKey::new(other, id.clone());
-        let view = tokio::time::timeout(TIMEOUT, dashboard.look_up(&key)).await;
+        let view = tokio::time::timeout(TIMEOUT, api.look_up(&key)).await;
         matches!(view, Ok(Ok(Some(_)))).then_some(name)
     });
-    let refusal = dashboard.no_instance(hub, id);
+    let refusal = api.no_instance(hub, id);
     match join_all(lookups).await.into_iter().flatten().next() {
         Some(other) => refusal.hint(phrase!(
             "task hub {other} has an instance with this ID; run `longhaul instance get {id} --hub {other}`",

@@ -11,7 +11,7 @@ use longhaul_types::{HubId, InstanceId};
 use super::Job;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of instances that an outcome lists.
 const LISTED_MAX: usize = 200;
@@ -22,16 +22,16 @@ const COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the outcome of a job. It is cached, but one from the time while the job ran is not used after its end.
 pub(crate) async fn read(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     job: Job,
     batch: &Batch,
 ) -> Result<BatchOutcome, Refusal> {
-    let (cache, id) = (dashboard.outcomes(), InstanceId::trusted(batch.id.as_str()));
+    let (cache, id) = (api.outcomes(), InstanceId::trusted(batch.id.as_str()));
     let is_partial = cache
         .peek(&id)
         .is_some_and(|known| known.changed < job.done);
-    let found = find(dashboard, hub, job);
+    let found = find(api, hub, job);
     let outcome = match is_partial && batch.ended_at.is_some() {
         true => cache.get(id, Duration::ZERO, found).await,
         false => cache.get_sparingly(id, found).await,
@@ -48,22 +48,17 @@ pub(crate) fn has_counts(batch: &Batch) -> bool {
 }
 
 /// Adds the counts of its outcome to a job that has ended, if they can be read.
-pub(crate) async fn with_counts(
-    dashboard: &Dashboard,
-    hub: HubId,
-    job: Job,
-    mut batch: Batch,
-) -> Batch {
+pub(crate) async fn with_counts(api: &ApiState, hub: HubId, job: Job, mut batch: Batch) -> Batch {
     if has_counts(&batch) {
-        let found = tokio::time::timeout(COUNTS_TIMEOUT, read(dashboard, hub, job, &batch)).await;
+        let found = tokio::time::timeout(COUNTS_TIMEOUT, read(api, hub, job, &batch)).await;
         batch.outcome = found.ok().and_then(Result::ok).map(|it| it.counts());
     }
     batch
 }
 
-async fn find(dashboard: &Dashboard, hub: HubId, job: Job) -> Result<BatchOutcome, Refusal> {
+async fn find(api: &ApiState, hub: HubId, job: Job) -> Result<BatchOutcome, Refusal> {
     let mut outcome = BatchOutcome {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         changed: job.done,
         interrupted: None,
         followed: job.changed.len() as u64,
@@ -73,7 +68,7 @@ async fn find(dashboard: &Dashboard, hub: HubId, job: Job) -> Result<BatchOutcom
     };
     let views = job.changed.into_iter().map(|id| {
         let key = InstanceKey::new(hub, InstanceId::trusted(id));
-        async move { dashboard.look_up(&key).await }
+        async move { api.look_up(&key).await }
     });
     let mut views = futures::stream::iter(views).buffered(LOOKED_UP_AT_ONCE);
     let mut live = Vec::new();

@@ -19,7 +19,7 @@ use crate::refusal::Refusal;
 use crate::render;
 use crate::retry;
 use crate::search;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum size of [`Counted::rewound_with_parents`], because the state of a job is one payload.
 const CHILDREN_MAX: usize = 10_000;
@@ -135,11 +135,11 @@ pub(crate) fn has_matched(wanted: &InstanceSearch, view: &InstanceView, as_of: T
 
 /// Returns an instance as it is now; `None` if a job's search no longer selects it.
 pub(crate) async fn still_matching(
-    dashboard: &Dashboard,
+    api: &ApiState,
     id: &InstanceId,
     wanted: &InstanceSearch,
 ) -> Result<Option<InstanceView>, Refusal> {
-    let view = search::only(dashboard.router(), id, wanted).await?;
+    let view = search::only(api.router(), id, wanted).await?;
     let negated = wanted.attention.terms.iter().filter(|it| it.is_negated);
     let terms = Vec::from_iter(negated.cloned());
     if view.is_none() || terms.is_empty() {
@@ -153,7 +153,7 @@ pub(crate) async fn still_matching(
         },
         ..InstanceSearch::all_of(wanted.hub)
     };
-    search::only(dashboard.router(), id, &now).await
+    search::only(api.router(), id, &now).await
 }
 
 pub(super) fn has_ended_since(view: &InstanceView, time: Time) -> bool {
@@ -162,7 +162,7 @@ pub(super) fn has_ended_since(view: &InstanceView, time: Time) -> bool {
 
 /// Returns whether a job that was planned at the time `as_of` may apply its action to an instance.
 pub(crate) async fn permit(
-    dashboard: &Dashboard,
+    api: &ApiState,
     operation: &Operation,
     view: &InstanceView,
     as_of: Option<Time>,
@@ -175,20 +175,20 @@ pub(crate) async fn permit(
     let action = operation.action();
     let status = match action {
         BatchAction::Suspend | BatchAction::Resume => {
-            allowed_actions::read_status(dashboard, view).await?
+            allowed_actions::read_status(api, view).await?
         }
         _ => render::status(view.status),
     };
     let mut permit = match operation {
         Operation::GiveUp => ActionPermit::no("nothing is held in this instance"),
         Operation::RewindWith(wanted) if wanted.reopen => allowed_actions::of(status).reopen,
-        Operation::Terminate => allowed_actions::of_instance(dashboard, view, status).terminate,
+        Operation::Terminate => allowed_actions::of_instance(api, view, status).terminate,
         _ => allowed_actions::in_batch(action, status),
     };
     // Held work can be retried in any status.
     if action == BatchAction::Retry
         && !permit.allowed
-        && retry::may_have_held_work(dashboard, &view.key).await?
+        && retry::may_have_held_work(api, &view.key).await?
     {
         permit = ActionPermit::yes();
     }

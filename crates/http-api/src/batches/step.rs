@@ -26,7 +26,7 @@ use crate::render;
 use crate::retry::{self, Timers};
 use crate::rewinds;
 use crate::search::{self, search};
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Duration of a step. The progress of a job becomes visible when a step ends.
 const STEP_TIME: Duration = Duration::from_secs(3);
@@ -62,22 +62,18 @@ struct Lot {
 ///
 /// # Errors
 /// [`Refusal`]: the job cannot continue. This step has changed nothing.
-pub(super) async fn take(
-    dashboard: &Dashboard,
-    id_of_job: &str,
-    mut job: Job,
-) -> Result<Job, Refusal> {
-    let Some(jobs) = dashboard.jobs_hub() else {
+pub(super) async fn take(api: &ApiState, id_of_job: &str, mut job: Job) -> Result<Job, Refusal> {
+    let Some(jobs) = api.jobs_hub() else {
         return Ok(job);
     };
     let key = InstanceKey::new(jobs, InstanceId::trusted(id_of_job));
-    if !job.has_repeated && is_repeated(dashboard, &key).await {
+    if !job.has_repeated && is_repeated(api, &key).await {
         // Stored at once, because a step that fails stores nothing.
         job.has_repeated = true;
         return Ok(job);
     }
-    let hub = dashboard.hub(&job.hub)?;
-    if dashboard
+    let hub = api.hub(&job.hub)?;
+    if api
         .queues(hub.id)
         .pause_of_restore()
         .is_some_and(|it| Some(it.since) != job.created_in_pause)
@@ -88,7 +84,7 @@ pub(super) async fn take(
     let by = job.by.clone();
     let check_rights = || {
         by.iter()
-            .try_for_each(|by| dashboard.accounts().may_manage(by, &hub.name))
+            .try_for_each(|by| api.accounts().may_manage(by, &hub.name))
     };
     check_rights().map_err(|reason| {
         Refusal::new(
@@ -100,13 +96,10 @@ pub(super) async fn take(
     let mut has_progress = false;
     while !job.over && Instant::now() < until {
         // Without rights, the step keeps its progress, and the next one fails.
-        if dashboard.stopping().is_cancelled()
-            || check_rights().is_err()
-            || !is_wanted(dashboard, &key).await
-        {
+        if api.stopping().is_cancelled() || check_rights().is_err() || !is_wanted(api, &key).await {
             break;
         }
-        let lot = match next_lot(dashboard, &hub, &mut job).await {
+        let lot = match next_lot(api, &hub, &mut job).await {
             Ok(lot) => lot,
             Err(refusal) if refusal.code() == ErrorCode::Unavailable => {
                 tokio::time::sleep(UNAVAILABLE_PAUSE).await;
@@ -117,11 +110,11 @@ pub(super) async fn take(
             Err(refusal) => return Err(refusal),
         };
         has_progress = true;
-        let mut spared = spared(dashboard, &key, &job, &lot).await;
+        let mut spared = spared(api, &key, &job, &lot).await;
         let work = lot.instances.into_iter().map(|(id, view)| {
             let spared = spared.remove(&id);
             let change = Change {
-                dashboard,
+                api,
                 hub: &hub.name,
                 job: &key,
                 wanted: lot.wanted.as_ref(),
@@ -150,7 +143,7 @@ pub(super) async fn take(
                 Outcome::Skipped(_) | Outcome::NotFailed(_) | Outcome::Unmatched => None,
             };
             if let Some(outcome) = audited {
-                dashboard.accounts().audit(JobChange {
+                api.accounts().audit(JobChange {
                     by: by.as_ref(),
                     job: id_of_job,
                     hub: &hub.name,
@@ -184,7 +177,7 @@ pub(super) async fn take(
 
 /// Returns the outcomes for the instances of a lot that a purge by filter must not delete.
 async fn spared(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     job: &Job,
     lot: &Lot,
@@ -202,8 +195,8 @@ async fn spared(
             && wanted.admits_view(parent)
             && as_of.is_none_or(|it| !selection::has_ended_since(parent, it))
     };
-    let check = || async { Ok(dashboard.router().needs(&views, &is_selected).await?) };
-    let needs = retry_on(ErrorCode::Unavailable, dashboard, key, check).await;
+    let check = || async { Ok(api.router().needs(&views, &is_selected).await?) };
+    let needs = retry_on(ErrorCode::Unavailable, api, key, check).await;
     let outcomes = views.iter().enumerate().filter_map(|(index, view)| {
         let outcome = match &needs {
             Ok(needs) => {
@@ -221,8 +214,8 @@ async fn spared(
 }
 
 /// Returns whether the job is still running. A user may have canceled it.
-async fn is_wanted(dashboard: &Dashboard, job: &InstanceKey) -> bool {
-    let view = dashboard.look_up(job).await;
+async fn is_wanted(api: &ApiState, job: &InstanceKey) -> bool {
+    let view = api.look_up(job).await;
     // If the status cannot be read, continue.
     view.map_or(true, |view| {
         view.is_some_and(|view| !view.status.is_terminal())
@@ -232,7 +225,7 @@ async fn is_wanted(dashboard: &Dashboard, job: &InstanceKey) -> bool {
 /// Repeats a call while it fails with `code`, until the node stops or the job is canceled.
 async fn retry_on<T, F: Future<Output = Result<T, Refusal>>>(
     code: ErrorCode,
-    dashboard: &Dashboard,
+    api: &ApiState,
     job: &InstanceKey,
     call: impl Fn() -> F,
 ) -> Result<T, Refusal> {
@@ -241,7 +234,7 @@ async fn retry_on<T, F: Future<Output = Result<T, Refusal>>>(
             Err(refusal) if refusal.code() == code => refusal,
             outcome => return outcome,
         };
-        if dashboard.stopping().is_cancelled() || !is_wanted(dashboard, job).await {
+        if api.stopping().is_cancelled() || !is_wanted(api, job).await {
             return Err(refusal);
         }
         tokio::time::sleep(UNAVAILABLE_PAUSE).await;
@@ -249,8 +242,8 @@ async fn retry_on<T, F: Future<Output = Result<T, Refusal>>>(
 }
 
 /// Returns whether a node may have begun the job's current step before.
-async fn is_repeated(dashboard: &Dashboard, job: &InstanceKey) -> bool {
-    let Ok(Some(inspection)) = dashboard.router().client(job).inspect(job).await else {
+async fn is_repeated(api: &ApiState, job: &InstanceKey) -> bool {
+    let Ok(Some(inspection)) = api.router().client(job).inspect(job).await else {
         return true;
     };
     let is_first = |it: &Awaited| matches!(it, Awaited::Activity { standing: Some(it), .. } if !it.is_redelivered && it.setbacks == 0);
@@ -258,13 +251,13 @@ async fn is_repeated(dashboard: &Dashboard, job: &InstanceKey) -> bool {
 }
 
 /// Reads the next instances and advances the job's position past them. An error leaves the position as it was.
-async fn next_lot(dashboard: &Dashboard, hub: &Hub, job: &mut Job) -> Result<Lot, Refusal> {
+async fn next_lot(api: &ApiState, hub: &Hub, job: &mut Job) -> Result<Lot, Refusal> {
     match &mut job.target {
         Target::Listed { ids, .. } => {
             let mut found = Vec::new();
             for id in ids.iter().take(LOT) {
                 let key = InstanceKey::new(hub.id, InstanceId::trusted(id.as_str()));
-                found.push((id.clone(), dashboard.look_up(&key).await?));
+                found.push((id.clone(), api.look_up(&key).await?));
             }
             ids.drain(..found.len());
             job.over = ids.is_empty();
@@ -286,19 +279,13 @@ async fn next_lot(dashboard: &Dashboard, hub: &Hub, job: &mut Job) -> Result<Lot
             wanted.attention.is_recheck = counted.is_some();
             let views = if let Some(id) = filter.only() {
                 // The filter names one id, so a lookup replaces the search.
-                let only = search::only(dashboard.router(), id, &wanted).await?;
+                let only = search::only(api.router(), id, &wanted).await?;
                 job.over = true;
                 Vec::from_iter(only)
             } else {
                 let beyond = cursor.as_deref().map(cursor::position).transpose()?;
                 // Oldest first, so instances that are created meanwhile do not shift the position.
-                let found = search(
-                    dashboard.router(),
-                    &wanted,
-                    Direction::Forwards,
-                    beyond,
-                    LOT,
-                );
+                let found = search(api.router(), &wanted, Direction::Forwards, beyond, LOT);
                 let found = found.await?;
                 *cursor = found.next.as_ref().map(cursor::of_position);
                 job.over = found.next.is_none();
@@ -321,7 +308,7 @@ async fn next_lot(dashboard: &Dashboard, hub: &Hub, job: &mut Job) -> Result<Lot
 /// The change that a job makes to one instance.
 #[derive(Clone)]
 struct Change<'a> {
-    dashboard: &'a Dashboard,
+    api: &'a ApiState,
     /// Name of the task hub.
     hub: &'a str,
     job: &'a InstanceKey,
@@ -359,7 +346,7 @@ impl Change<'_> {
         if self.operation.action() != BatchAction::Rewind || view.parent.is_none() {
             return Outcome::Skipped(reason);
         }
-        let Ok(Some(now)) = self.dashboard.look_up(&view.key).await else {
+        let Ok(Some(now)) = self.api.look_up(&view.key).await else {
             return Outcome::Skipped(reason);
         };
         let has_run = now.completed_at != view.completed_at
@@ -378,17 +365,17 @@ impl Change<'_> {
     /// Returns the instance as it is now; `None` if it no longer matches. Its lot may have been read seconds ago, such as before
     /// its worker came back. Waits while its partition has no leader.
     async fn recheck(&self, view: InstanceView) -> Result<Option<InstanceView>, Refusal> {
-        let (dashboard, Some(wanted)) = (self.dashboard, self.wanted) else {
+        let (api, Some(wanted)) = (self.api, self.wanted) else {
             return Ok(Some(view));
         };
-        let check = || selection::still_matching(dashboard, &view.key.id, wanted);
-        retry_on(ErrorCode::Unavailable, dashboard, self.job, check).await
+        let check = || selection::still_matching(api, &view.key.id, wanted);
+        retry_on(ErrorCode::Unavailable, api, self.job, check).await
     }
 
     /// Returns the id of the changed instance, or of the new one.
     async fn call(self, view: &InstanceView) -> Result<String, Refusal> {
         let Self {
-            dashboard,
+            api,
             hub,
             operation,
             reason,
@@ -401,41 +388,40 @@ impl Change<'_> {
         // Suspending and resuming succeed without effect in the wrong state, so the state must be fresh.
         let fresh = match operation {
             Operation::Suspend | Operation::Resume if wanted.is_none() => {
-                dashboard.look_up(&view.key).await?
+                api.look_up(&view.key).await?
             }
             _ => None,
         };
         let view = fresh.as_ref().unwrap_or(view);
-        allowed_actions::check(&selection::permit(dashboard, &operation, view, as_of).await?)?;
+        allowed_actions::check(&selection::permit(api, &operation, view, as_of).await?)?;
         let id = view.key.id.as_str().to_owned();
         let changed = id.clone();
         match operation {
-            Operation::Suspend => dashboard.suspend_live(hub, &view.key, reason).await?,
-            Operation::Resume => dashboard.resume(hub, id, reason).await?,
+            Operation::Suspend => api.suspend_live(hub, &view.key, reason).await?,
+            Operation::Resume => api.resume(hub, id, reason).await?,
             Operation::Rewind | Operation::RewindFrom(_) | Operation::RewindWith(_) => {
                 let wanted = operation.rewind_options();
                 let execution = wanted.is_refined().then(|| view.execution.clone());
-                rewinds::rewind(dashboard, (hub, &view.key), &wanted, execution, reason).await?;
+                rewinds::rewind(api, (hub, &view.key), &wanted, execution, reason).await?;
             }
             Operation::Terminate => {
                 let output = reason.map(|reason| as_output(&reason));
                 let recursive = recursive.unwrap_or(true);
-                dashboard.end(hub, &view.key, output, recursive).await?;
+                api.end(hub, &view.key, output, recursive).await?;
             }
             Operation::Restart => {
                 let with_new_id = false;
-                dashboard
-                    .restart(hub, id, with_new_id, Default::default())
+                api.restart(hub, id, with_new_id, Default::default())
                     .await?;
             }
             Operation::Copy => {
-                if crate::schedule::lookup::is_scheduled_run(dashboard, &view.key).await? {
+                if crate::schedule::lookup::is_scheduled_run(api, &view.key).await? {
                     return Err(crate::schedule::lookup::loses_due_time());
                 }
                 let copy = id_with_tenants(&id, id_separators, &id_of_copy(job.id.as_str(), &id));
                 // The copies themselves may fill the memory for waiting work, until workers catch up.
-                let start = || dashboard.copy(hub, &view.key, copy.clone());
-                return retry_on(ErrorCode::TooManyRequests, dashboard, job, start).await;
+                let start = || api.copy(hub, &view.key, copy.clone());
+                return retry_on(ErrorCode::TooManyRequests, api, job, start).await;
             }
             Operation::Retry | Operation::ForcedRetry
                 if allowed_actions::of(render::status(view.status))
@@ -446,17 +432,15 @@ impl Change<'_> {
                     true => Timers::AfterAnyFailure(as_of),
                     false => Timers::OfPolicies(as_of),
                 };
-                drop(retry::now(dashboard, &view.key, timers).await?)
+                drop(retry::now(api, &view.key, timers).await?)
             }
             Operation::Retry | Operation::ForcedRetry => {
-                drop(retry::held(dashboard, &view.key, NextMismatch::Holds).await?)
+                drop(retry::held(api, &view.key, NextMismatch::Holds).await?)
             }
-            Operation::GiveUp => {
-                drop(retry::held(dashboard, &view.key, NextMismatch::Fails).await?)
-            }
+            Operation::GiveUp => drop(retry::held(api, &view.key, NextMismatch::Fails).await?),
             Operation::Purge => {
                 let recursive = recursive.unwrap_or(false);
-                dashboard.purge(hub, id, recursive).await?;
+                api.purge(hub, id, recursive).await?;
             }
         }
         Ok(changed)

@@ -16,7 +16,7 @@ use tower::ServiceExt;
 
 use super::job::Job;
 use super::{HUB, ORCHESTRATION, STEP, orchestrator, step};
-use crate::state::{Calls, Dashboard};
+use crate::state::{ApiState, Calls};
 
 /// Interval at which the worker checks whether the task hub for jobs exists, and retries its connection.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,22 +31,22 @@ const BUFFER_BYTES: usize = 64 << 10;
 #[inline(never)]
 pub fn run(api: crate::Api) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let dashboard = api.dashboard().clone();
-        let stopping = dashboard.stopping().clone();
-        stopping.run_until_cancelled_owned(serve(dashboard)).await;
+        let api = api.state().clone();
+        let stopping = api.stopping().clone();
+        stopping.run_until_cancelled_owned(serve(api)).await;
     })
 }
 
-async fn serve(dashboard: Dashboard) {
+async fn serve(api: ApiState) {
     let mut looks = tokio::time::interval(LOOK_INTERVAL);
-    while dashboard.jobs_hub().is_none() {
+    while api.jobs_hub().is_none() {
         looks.tick().await;
     }
-    let worker_id = format!("longhaul-node-{}", dashboard.about().node.id);
+    let worker_id = format!("longhaul-node-{}", api.about().node.id);
     let endpoint = Endpoint::new("localhost").expect("a URL");
     let endpoint = endpoint.with_task_hub(HUB).with_worker_id(worker_id);
     let connect = {
-        let service = dashboard.service();
+        let service = api.service();
         move || std::future::ready(Ok(connected(service.clone())))
     };
     let client = loop {
@@ -58,7 +58,7 @@ async fn serve(dashboard: Dashboard) {
         }
         looks.tick().await;
     };
-    let program = Program::with_state(dashboard)
+    let program = Program::with_state(api)
         .orchestration_as(ORCHESTRATION, orchestrator::run_job)
         .activity_as(STEP, take);
     let _worker = Worker::new(&client.into(), program)
@@ -80,7 +80,7 @@ fn connected(service: Calls) -> DuplexStream {
     ours
 }
 
-async fn take(task: Task<Dashboard>, job: Job) -> longhaul::Result<Job> {
+async fn take(task: Task<ApiState>, job: Job) -> longhaul::Result<Job> {
     let taken = step::take(&task, task.instance_id(), job).await;
     Ok(taken.map_err(|refusal| match refusal.hint_text() {
         Some(hint) => Failure::new(STEP, format!("{}; {hint}", refusal.message())),

@@ -11,7 +11,7 @@ use longhaul_types::{HubId, HubName};
 use super::pauses::{self, Transition};
 use super::{notes, size};
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// How long the leaders have to confirm a change.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,7 +48,7 @@ impl From<Change> for Decision {
 
 /// Changes the task queues of a hub. `decide` computes the change from the present ones.
 pub(crate) async fn change<D: Into<Decision>>(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     mode: Mode,
     decide: impl Fn(&HubQueues) -> Result<D, Refusal>,
@@ -56,7 +56,7 @@ pub(crate) async fn change<D: Into<Decision>>(
     let name =
         HubName::parse(&hub.name).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
-        let before = dashboard.hubs().newest_queues(name.clone()).await?;
+        let before = api.hubs().newest_queues(name.clone()).await?;
         let Decision {
             change,
             mut notes,
@@ -67,7 +67,7 @@ pub(crate) async fn change<D: Into<Decision>>(
         size::check(&before, &after)?;
         let (mut outcome, revision) = (differences(&before, &change), after.revision());
         if pauses::are_concerned(&before, &change) {
-            let releases = releases(dashboard, hub.id, &before, &after).await;
+            let releases = releases(api, hub.id, &before, &after).await;
             if mode == Mode::KeepPauses && !releases.is_empty() {
                 let message = Phrase::join(releases, "; ").plain();
                 let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
@@ -79,7 +79,7 @@ pub(crate) async fn change<D: Into<Decision>>(
         notes.extend(notes::of(&hub.name, &before, &change));
         // Not from the cache, which would then lack a worker that starts right after this change. After an error, there is one note less.
         let workers = GetWorkRequest { hub_id: hub.id.0 };
-        if let Ok(work) = dashboard.admin().work(workers).await {
+        if let Ok(work) = api.admin().work(workers).await {
             notes.extend(notes::of_unknown_names(&before, &change, &work.streams));
         }
         outcome.spared = spared;
@@ -89,12 +89,12 @@ pub(crate) async fn change<D: Into<Decision>>(
             return Ok(outcome);
         }
         if revision == before.revision()
-            || dashboard
+            || api
                 .hubs()
                 .change_queues(name.clone(), before.revision(), change)
                 .await?
         {
-            outcome.unconfirmed_partitions = unconfirmed(dashboard, hub.id, revision).await;
+            outcome.unconfirmed_partitions = unconfirmed(api, hub.id, revision).await;
             return Ok(outcome);
         }
     }
@@ -107,13 +107,13 @@ pub(crate) async fn change<D: Into<Decision>>(
 
 /// Returns the notes about paused work that a change lets go. They have no numbers if a part of the cluster does not respond.
 async fn releases(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     before: &HubQueues,
     after: &HubQueues,
 ) -> Vec<Phrase> {
-    let work = dashboard.work(Some(hub)).await.ok();
-    let partitions = usize::from(dashboard.partition_count());
+    let work = api.work(Some(hub)).await.ok();
+    let partitions = usize::from(api.partition_count());
     let work = work
         .as_deref()
         .filter(|it| it.partitions.len() >= partitions);
@@ -139,8 +139,8 @@ fn differences(before: &HubQueues, change: &Change) -> QueuesChanged {
 }
 
 /// Waits until this node and all leaders follow a revision. Returns the partitions whose leaders do not in time.
-async fn unconfirmed(dashboard: &Dashboard, hub: HubId, revision: u64) -> Vec<u32> {
-    let (router, timeout) = (dashboard.router(), CONFIRMATION_TIMEOUT);
+async fn unconfirmed(api: &ApiState, hub: HubId, revision: u64) -> Vec<u32> {
+    let (router, timeout) = (api.router(), CONFIRMATION_TIMEOUT);
     let leaders = router.all().into_iter().map(|partition| async move {
         let confirmed =
             tokio::time::timeout(timeout, partition.confirm_queues(hub, revision)).await;

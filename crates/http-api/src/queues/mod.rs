@@ -9,7 +9,7 @@ mod size;
 
 use futures::future::try_join_all;
 use longhaul_dispatch::{StreamAddress, TenantFigures};
-use longhaul_http_types::{self as api, Time};
+use longhaul_http_types::{self as types, Time};
 use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
 use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, NodeId};
@@ -17,7 +17,7 @@ use longhaul_types::{HubId, NodeId};
 pub(crate) use self::change::{Decision, Mode, change};
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 use crate::why::worker_ref;
 
 /// The task queues of a task hub, and their numbers.
@@ -55,7 +55,7 @@ impl<'a> QueueFacts<'a> {
         Some(limit.as_str()).filter(|it| !it.is_empty())
     }
 
-    pub(crate) fn show(&self, queue: &Queue) -> api::Queue {
+    pub(crate) fn show(&self, queue: &Queue) -> types::Queue {
         let figures = self.figures(&queue.name).cloned().unwrap_or_default();
         let definition = &queue.definition;
         let held_by = if definition.pause.is_some() {
@@ -70,7 +70,7 @@ impl<'a> QueueFacts<'a> {
                 .find_map(|need| self.limit_reached(&queue.name, need))
                 .unwrap_or("workers")
         };
-        api::Queue {
+        types::Queue {
             name: queue.name.to_string(),
             settings: settings::of(definition),
             pause: definition.pause.as_ref().map(pause),
@@ -84,12 +84,12 @@ impl<'a> QueueFacts<'a> {
         }
     }
 
-    fn orphaned(&self, orphans: admin::Orphans) -> api::OrphanedActivities {
+    fn orphaned(&self, orphans: admin::Orphans) -> types::OrphanedActivities {
         let stream = orphans.stream.map(|it| StreamAddress {
             node: NodeId(it.node),
             stream: it.number,
         });
-        api::OrphanedActivities {
+        types::OrphanedActivities {
             count: orphans.count,
             name: orphans.name,
             instance_id: orphans.instance,
@@ -99,8 +99,8 @@ impl<'a> QueueFacts<'a> {
     }
 }
 
-pub(crate) fn pause(pause: &Pause) -> api::Pause {
-    api::Pause {
+pub(crate) fn pause(pause: &Pause) -> types::Pause {
+    types::Pause {
         since: Time::new(i64::try_from(pause.since).unwrap_or_default(), 0),
         reason: Some(pause.reason.clone()).filter(|it| !it.is_empty()),
     }
@@ -108,12 +108,12 @@ pub(crate) fn pause(pause: &Pause) -> api::Pause {
 
 /// Returns the numbers of one tenant of a task queue, or of the largest ones, from all partitions.
 pub(crate) async fn tenants(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     queue: &str,
     only: Option<&str>,
 ) -> Result<Vec<(Tenant, TenantFigures)>, Refusal> {
-    let partitions = dashboard.router().all();
+    let partitions = api.router().all();
     let parts = try_join_all(partitions.iter().map(|it| it.tenants(hub, queue, only))).await?;
     Ok(TenantFigures::add_up(parts.into_iter().flatten())
         .into_iter()

@@ -8,7 +8,7 @@ use longhaul_proto::admin::v1::{GetCourseRequest, QueueStep, Step};
 use longhaul_types::HubId;
 
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// The measurements of a hub's task queues in the last steps.
 pub(crate) struct Past {
@@ -26,7 +26,7 @@ pub(crate) fn unit_seconds(definition: &Definition) -> u32 {
 
 impl Past {
     pub(crate) async fn read(
-        dashboard: &Dashboard,
+        api: &ApiState,
         hub: HubId,
         step_seconds: u32,
         steps: u32,
@@ -38,8 +38,8 @@ impl Past {
             names: false,
             queues: true,
         };
-        let end = dashboard.now().parts().0.unsigned_abs() / u64::from(step_seconds);
-        let course = dashboard.admin().time_series(request).await?;
+        let end = api.now().parts().0.unsigned_abs() / u64::from(step_seconds);
+        let course = api.admin().time_series(request).await?;
         let steps = course.steps.into_iter().map(|it| (it.number, it)).collect();
         Ok(Self {
             step_seconds,

@@ -13,7 +13,7 @@ use longhaul_http_types::{
 use super::Wanted;
 use super::warnings::warning;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of instances whose plans are read.
 const CHECKED_MAX: usize = 100;
@@ -44,14 +44,14 @@ pub(crate) fn sample<'a>(eligible: impl Iterator<Item = &'a InstanceView>) -> Ve
 
 /// Returns the combined plans of a [`sample`].
 pub(crate) async fn preview(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &str,
     wanted: &Wanted,
     sample: Vec<InstanceKey>,
 ) -> Result<BatchRewinds, Refusal> {
-    let _permit = dashboard.budget().take().await?;
+    let _permit = api.budget().take().await?;
     let plans = sample.into_iter().map(|key| async move {
-        let plan = super::plan(dashboard, (hub, &key), wanted).await;
+        let plan = super::plan(api, (hub, &key), wanted).await;
         (key, plan)
     });
     let plans = futures::stream::iter(Vec::from_iter(plans)).buffered(AT_ONCE);

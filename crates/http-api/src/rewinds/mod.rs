@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::events::Events;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, to_hub};
+use crate::state::{ApiState, to_hub};
 
 /// The options of a rewind as a request gives them. Batch jobs store them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,10 +102,10 @@ impl Wanted {
     }
 
     /// Rejects options that contradict each other, or that the cluster does not support yet.
-    pub(crate) fn check(&self, dashboard: &Dashboard) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, api: &ApiState) -> Result<(), Refusal> {
         self.check_fields()?;
         if self.drop_events && self.from.is_none() {
-            dashboard.router().require(Feature::AcknowledgedEvents)?;
+            api.router().require(Feature::AcknowledgedEvents)?;
         }
         Ok(())
     }
@@ -134,11 +134,7 @@ impl Wanted {
     }
 
     /// Returns the options for one instance.
-    async fn resolve(
-        &self,
-        dashboard: &Dashboard,
-        key: &InstanceKey,
-    ) -> Result<RewindOptions, Refusal> {
+    async fn resolve(&self, api: &ApiState, key: &InstanceKey) -> Result<RewindOptions, Refusal> {
         let mut options = RewindOptions {
             from: self.from.clone().map(|name| FromStep {
                 name,
@@ -148,10 +144,10 @@ impl Wanted {
             reopen: self.reopen,
             if_execution: None,
             drop_kept_events: self.drop_events
-                && (self.from.is_none() || dashboard.router().has(Feature::AcknowledgedEvents)),
+                && (self.from.is_none() || api.router().has(Feature::AcknowledgedEvents)),
         };
         if let Some(from) = options.from.as_mut().filter(|_| self.failed_call)
-            && let Some((view, subject)) = dashboard.router().rewind_subject(key).await?
+            && let Some((view, subject)) = api.router().rewind_subject(key).await?
         {
             let mut steps = rewind::steps(&subject.events).into_iter();
             let failed =
@@ -172,18 +168,16 @@ impl Wanted {
 
 /// Rewinds an instance, and returns the late events that this delivers and drops. If an `execution` is given, it must be the current one.
 pub(crate) async fn rewind(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     wanted: &Wanted,
     execution: Option<ExecutionId>,
     reason: Option<String>,
 ) -> Result<Events, Refusal> {
-    let mut options = wanted.resolve(dashboard, key).await?;
+    let mut options = wanted.resolve(api, key).await?;
     options.if_execution = execution.or(options.if_execution);
     let scope = (&options, wanted.compensations());
-    let preview = dashboard
-        .router()
-        .preview_rewind(key, scope, dashboard.timestamp());
+    let preview = api.router().preview_rewind(key, scope, api.timestamp());
     let accepted = preview.await?.and_then(|preview| {
         let events = Events::of(&preview, &options);
         Ok((events, preview.accept(options.clone())?))
@@ -191,7 +185,7 @@ pub(crate) async fn rewind(
     let (events, checked) = match accepted {
         Ok(accepted) => accepted,
         Err(refusal) => {
-            return Err(refusals::explain(dashboard, (hub, key), &options, refusal).await);
+            return Err(refusals::explain(api, (hub, key), &options, refusal).await);
         }
     };
     let instance_id = key.id.as_str().to_owned();
@@ -203,29 +197,25 @@ pub(crate) async fn rewind(
         },
     )?;
     request.extensions_mut().insert(checked);
-    dashboard.calls().rewind_instance(request).await?;
+    api.calls().rewind_instance(request).await?;
     Ok(events)
 }
 
 /// Returns the plan of a rewind. The caller must hold a permit for reading histories.
 pub(crate) async fn plan(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     wanted: &Wanted,
 ) -> Result<RewindPlan, Refusal> {
-    let options = wanted.resolve(dashboard, key).await?;
-    let router = dashboard.router();
+    let options = wanted.resolve(api, key).await?;
+    let router = api.router();
     let preview = match router
-        .preview_rewind(
-            key,
-            (&options, wanted.compensations()),
-            dashboard.timestamp(),
-        )
+        .preview_rewind(key, (&options, wanted.compensations()), api.timestamp())
         .await?
     {
         Ok(preview) => preview,
         Err(refusal) => {
-            return Err(refusals::explain_for_plan(dashboard, (hub, key), &options, refusal).await);
+            return Err(refusals::explain_for_plan(api, (hub, key), &options, refusal).await);
         }
     };
     let situation = advice::Situation::read(router, key).await?;
@@ -236,5 +226,5 @@ pub(crate) async fn plan(
         preview: &preview,
         situation: &situation,
     };
-    Ok(plan::render(&facts, dashboard.now()))
+    Ok(plan::render(&facts, api.now()))
 }

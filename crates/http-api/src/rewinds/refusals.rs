@@ -11,7 +11,7 @@ use super::words;
 use crate::allowed_actions;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of step names in a hint.
 const NAMES_MAX: usize = 20;
@@ -19,7 +19,7 @@ const NAMES_MAX: usize = 20;
 const ANCESTORS_MAX: usize = 20;
 
 pub(super) async fn explain(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     options: &RewindOptions,
     mut refusal: RewindRefusal,
@@ -34,13 +34,9 @@ pub(super) async fn explain(
             reopen: true,
             ..RewindOptions::default()
         };
-        match dashboard
+        match api
             .router()
-            .preview_rewind(
-                &parent,
-                (&reopen, Compensations::Possible),
-                dashboard.timestamp(),
-            )
+            .preview_rewind(&parent, (&reopen, Compensations::Possible), api.timestamp())
             .await
         {
             Ok(Err(above @ RewindRefusal::ParentHasResult { .. })) => refusal = above,
@@ -50,13 +46,13 @@ pub(super) async fn explain(
     let mut steps = Vec::new();
     // Without the steps, the hint is only less precise, so an error is ignored.
     if let RewindRefusal::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
-        && let Ok(Some((_, subject))) = dashboard.router().rewind_subject(key).await
+        && let Ok(Some((_, subject))) = api.router().rewind_subject(key).await
     {
         steps = rewind::steps(&subject.events);
     }
     let mut advice = None;
     if let RewindRefusal::Unsafe(_) = refusal
-        && let Ok(situation) = Situation::read(dashboard.router(), key).await
+        && let Ok(situation) = Situation::read(api.router(), key).await
     {
         advice = situation.advice(hub, &key.id);
     }
@@ -69,13 +65,13 @@ pub(super) async fn explain(
 
 /// Does the same as [`explain`], except that an unknown step is an invalid parameter of a plan.
 pub(super) async fn explain_for_plan(
-    dashboard: &Dashboard,
+    api: &ApiState,
     instance: (&str, &InstanceKey),
     options: &RewindOptions,
     refusal: RewindRefusal,
 ) -> Refusal {
     let is_unknown = matches!(refusal, RewindRefusal::Obstacle(Obstacle::NoSuchStep));
-    let refusal = explain(dashboard, instance, options, refusal).await;
+    let refusal = explain(api, instance, options, refusal).await;
     match is_unknown {
         true => refusal.with_code(ErrorCode::InvalidArgument).about("from"),
         false => refusal,

@@ -6,34 +6,33 @@ use longhaul_http_types::{About, Diagnostics, LogLevel};
 use super::{Answer, answer};
 use crate::json::Body;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Returns this server's identity, limits and addresses.
 #[utoipa::path(get, path = "/api/v1/about", tag = "server", responses((status = 200, body = About)))]
-pub(super) async fn about(State(dashboard): State<Dashboard>) -> Answer<About> {
+pub(super) async fn about(State(api): State<ApiState>) -> Answer<About> {
     answer(About {
-        partitions: dashboard.partition_count(),
-        ..dashboard.about().clone()
+        partitions: api.partition_count(),
+        ..api.about().clone()
     })
 }
 
 /// Returns the responding node's configuration, metrics and most recent warnings.
 #[utoipa::path(get, path = "/api/v1/diagnostics", tag = "server",
     responses((status = 200, body = Diagnostics)))]
-pub(super) async fn diagnostics(State(dashboard): State<Dashboard>) -> Answer<Diagnostics> {
-    answer(dashboard.diagnose())
+pub(super) async fn diagnostics(State(api): State<ApiState>) -> Answer<Diagnostics> {
+    answer(api.diagnose())
 }
 
 /// Changes the log level of the responding node until it stops.
 #[utoipa::path(post, path = "/api/v1/log-level", tag = "server", request_body = LogLevel,
     responses((status = 200, body = LogLevel)))]
 pub(super) async fn log_level(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Body(wanted): Body<LogLevel>,
 ) -> Answer<LogLevel> {
     crate::audit::notes().object("set log level", wanted.level.clone());
-    dashboard
-        .set_log_level(&wanted.level)
+    api.set_log_level(&wanted.level)
         .map_err(|why| Refusal::invalid(why).about("level"))?;
     answer(wanted)
 }

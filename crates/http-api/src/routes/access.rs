@@ -16,16 +16,16 @@ use crate::accounts::OverTls;
 use crate::audit;
 use crate::json::Body;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Returns the caller's identity and permissions, and how users can sign in.
 #[utoipa::path(get, path = "/api/v1/session", tag = "access", responses((status = 200, body = Session)))]
 pub(super) async fn session(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Extension(caller): Extension<SignIn>,
 ) -> Answer<Session> {
-    let mut session = dashboard.accounts().session(&caller);
-    session.cluster_id = Some(dashboard.about().cluster_id.clone());
+    let mut session = api.accounts().session(&caller);
+    session.cluster_id = Some(api.about().cluster_id.clone());
     answer(session)
 }
 
@@ -33,7 +33,7 @@ pub(super) async fn session(
 #[utoipa::path(post, path = "/api/v1/session", tag = "access", request_body = SessionRequest,
     responses((status = 204)))]
 pub(super) async fn sign_in(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     over: Option<Extension<OverTls>>,
     client: Option<Extension<IpAddr>>,
     Body(request): Body<SessionRequest>,
@@ -41,7 +41,7 @@ pub(super) async fn sign_in(
     let over = over.map_or(OverTls(false), |Extension(over)| over);
     let client = client.map(|Extension(client)| client);
     audit::notes().object("sign in", "a session".to_owned());
-    let cookie = dashboard
+    let cookie = api
         .accounts()
         .sign_in(request.key, client, over, audit::notes())
         .await?;
@@ -52,18 +52,15 @@ pub(super) async fn sign_in(
 /// Ends the caller's session on all nodes. The response removes the cookie, even on an error.
 #[utoipa::path(delete, path = "/api/v1/session", tag = "access", responses((status = 204)))]
 pub(super) async fn sign_out(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Extension(SignIn(caller)): Extension<SignIn>,
     over: Option<Extension<OverTls>>,
 ) -> impl IntoResponse {
     let over = over.map_or(OverTls(false), |Extension(over)| over);
-    let cookie = AppendHeaders([(
-        header::SET_COOKIE,
-        dashboard.accounts().no_session_cookie(over),
-    )]);
+    let cookie = AppendHeaders([(header::SET_COOKIE, api.accounts().no_session_cookie(over))]);
     audit::notes().object("sign out", "a session".to_owned());
     let ended = match caller {
-        Ok(caller) => dashboard.accounts().sign_out(caller).await,
+        Ok(caller) => api.accounts().sign_out(caller).await,
         Err(_) => Ok(()),
     };
     (cookie, ended.map(|()| Done).map_err(Refusal::from))
@@ -71,25 +68,25 @@ pub(super) async fn sign_out(
 
 /// Revokes all sessions and access tokens for every caller. API keys remain valid.
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "access", responses((status = 204)))]
-pub(super) async fn end_all(State(dashboard): State<Dashboard>) -> Result<Done, Refusal> {
-    dashboard.accounts().end_sessions().await?;
+pub(super) async fn end_all(State(api): State<ApiState>) -> Result<Done, Refusal> {
+    api.accounts().end_sessions().await?;
     Ok(Done)
 }
 
 /// Lists the API keys, without their secrets.
 #[utoipa::path(get, path = "/api/v1/keys", tag = "access", responses((status = 200, body = KeyList)))]
-pub(super) async fn keys(State(dashboard): State<Dashboard>) -> Answer<KeyList> {
-    answer(dashboard.accounts().keys())
+pub(super) async fn keys(State(api): State<ApiState>) -> Answer<KeyList> {
+    answer(api.accounts().keys())
 }
 
 /// Creates an API key. The secret is returned only once.
 #[utoipa::path(post, path = "/api/v1/keys", tag = "access", request_body = KeyCreation,
     responses((status = 200, body = NewKey)))]
 pub(super) async fn create(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Body(creation): Body<KeyCreation>,
 ) -> Answer<NewKey> {
-    let created = dashboard.accounts().create_key(creation).await?;
+    let created = api.accounts().create_key(creation).await?;
     audit::notes().object("create", described(&created.key));
     answer(created)
 }
@@ -98,13 +95,11 @@ pub(super) async fn create(
 #[utoipa::path(post, path = "/api/v1/keys/{name}/rotate", tag = "access", params(("name" = String, Path)),
     request_body = KeyRotation, responses((status = 200, body = NewKey)))]
 pub(super) async fn rotate(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(name): Path<String>,
     Body(rotation): Body<KeyRotation>,
 ) -> Answer<NewKey> {
-    let rotated = dashboard
-        .accounts()
-        .rotate_key(name, rotation.overlap_seconds);
+    let rotated = api.accounts().rotate_key(name, rotation.overlap_seconds);
     let rotated = rotated.await?;
     audit::notes().object(
         "rotate",
@@ -130,11 +125,11 @@ fn described(key: &Key) -> String {
 #[utoipa::path(post, path = "/api/v1/keys/{name}/enable", tag = "access", params(("name" = String, Path)),
     responses((status = 204)))]
 pub(super) async fn enable(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(name): Path<String>,
 ) -> Result<Done, Refusal> {
     audit::notes().object("enable", format!("key {name}"));
-    dashboard.accounts().enable_key(name).await?;
+    api.accounts().enable_key(name).await?;
     Ok(Done)
 }
 
@@ -142,18 +137,18 @@ pub(super) async fn enable(
 #[utoipa::path(delete, path = "/api/v1/keys/{name}", tag = "access", params(("name" = String, Path)),
     responses((status = 204)))]
 pub(super) async fn revoke(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(name): Path<String>,
 ) -> Result<Done, Refusal> {
     audit::notes().object("revoke", format!("key {name}"));
-    dashboard.accounts().revoke_key(name).await?;
+    api.accounts().revoke_key(name).await?;
     Ok(Done)
 }
 
 /// Lists the users, pods and certificates that are locked out.
 #[utoipa::path(get, path = "/api/v1/lock-outs", tag = "access", responses((status = 200, body = LockOutList)))]
-pub(super) async fn lock_outs(State(dashboard): State<Dashboard>) -> Answer<LockOutList> {
-    answer(dashboard.accounts().lock_outs())
+pub(super) async fn lock_outs(State(api): State<ApiState>) -> Answer<LockOutList> {
+    answer(api.accounts().lock_outs())
 }
 
 /// Locks out a subject or name, so that all nodes reject its credentials. This also ends its
@@ -161,7 +156,7 @@ pub(super) async fn lock_outs(State(dashboard): State<Dashboard>) -> Answer<Lock
 #[utoipa::path(post, path = "/api/v1/lock-outs", tag = "access", request_body = LockOut,
     responses((status = 200, body = LockOut)))]
 pub(super) async fn lock_out(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Body(wanted): Body<LockOut>,
 ) -> Answer<LockOut> {
     audit::notes().object(
@@ -172,8 +167,8 @@ pub(super) async fn lock_out(
         issuer: wanted.issuer.clone(),
         subject: wanted.subject.clone(),
     };
-    dashboard.accounts().lock_out(principal).await?;
-    let mut all = dashboard.accounts().lock_outs().items.into_iter();
+    api.accounts().lock_out(principal).await?;
+    let mut all = api.accounts().lock_outs().items.into_iter();
     let made = all.find(|it| it.issuer == wanted.issuer && it.subject == wanted.subject);
     answer(made.unwrap_or(LockOut {
         since: None,
@@ -185,13 +180,10 @@ pub(super) async fn lock_out(
 #[utoipa::path(delete, path = "/api/v1/lock-outs/{issuer}/{subject}", tag = "access",
     params(("issuer" = String, Path), ("subject" = String, Path)), responses((status = 204)))]
 pub(super) async fn let_in(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((issuer, subject)): Path<(String, String)>,
 ) -> Result<Done, Refusal> {
     audit::notes().object("let in", format!("{subject} ({issuer})"));
-    dashboard
-        .accounts()
-        .let_in(Principal { issuer, subject })
-        .await?;
+    api.accounts().let_in(Principal { issuer, subject }).await?;
     Ok(Done)
 }

@@ -23,21 +23,21 @@ use crate::refusal::Refusal;
 use crate::render;
 use crate::retry::{self, Timers};
 use crate::rewinds::{self, Wanted};
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Returns the key of an instance if it currently allows the action that `of` selects.
 async fn permitted(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &str,
     id: &str,
     verb: &str,
     of: impl FnOnce(Actions) -> ActionPermit,
 ) -> Result<(Hub, InstanceKey), Refusal> {
-    let (hub, key) = key(dashboard, hub, id)?;
-    let view = view(dashboard, &hub, &key).await?;
-    let status = allowed_actions::read_status(dashboard, &view).await?;
+    let (hub, key) = key(api, hub, id)?;
+    let view = view(api, &hub, &key).await?;
+    let status = allowed_actions::read_status(api, &view).await?;
     check(
-        &of(allowed_actions::of_instance(dashboard, &view, status)),
+        &of(allowed_actions::of_instance(api, &view, status)),
         verb,
         id,
     )?;
@@ -76,15 +76,15 @@ fn only_reason(request: ReasonRequest) -> Result<Option<String>, Refusal> {
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RaiseEventRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn raise_event(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(event): Body<RaiseEventRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let status = render::status(view(&dashboard, &hub, &key).await?.status);
+    let (hub, key) = key(&api, &hub, &id)?;
+    let status = render::status(view(&api, &hub, &key).await?.status);
     let has_failed = status == Status::Failed;
     if has_failed && event.keep_for_rewind == Some(true) {
-        check_room_during_upgrade(&dashboard, &key, &event).await?;
+        check_room_during_upgrade(&api, &key, &event).await?;
     } else {
         let refusal = check(
             &allowed_actions::of(status).raise_event,
@@ -99,25 +99,23 @@ pub(super) async fn raise_event(
         })?;
     }
     let input = input(event.input, event.input_text)?;
-    dashboard
-        .raise_event(&hub.name, id, event.name, input)
-        .await?;
+    api.raise_event(&hub.name, id, event.name, input).await?;
     done(&key)
 }
 
 /// Rejects an event that a failed instance would drop, as long as the partitions do not reject it themselves.
 async fn check_room_during_upgrade(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     event: &RaiseEventRequest,
 ) -> Result<(), Refusal> {
-    let router = dashboard.router();
+    let router = api.router();
     if router.has(Feature::AcknowledgedEvents) {
         return Ok(());
     }
     let data = input(event.input.clone(), event.input_text.clone())?;
     let data = data.as_deref().map(str::as_bytes);
-    let bytes = event_raised(dashboard.timestamp(), &event.name, data).len();
+    let bytes = event_raised(api.timestamp(), &event.name, data).len();
     let inspection = router.client(key).inspect(key).await?;
     if inspection.is_none_or(|it| it.late_events.dropped == 0 && it.late_events.has_room_for(bytes))
     {
@@ -138,14 +136,12 @@ async fn check_room_during_upgrade(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn suspend(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "suspend", |it| it.suspend).await?;
-    dashboard
-        .suspend_live(&hub.name, &key, only_reason(why)?)
-        .await?;
+    let (hub, key) = permitted(&api, &hub, &id, "suspend", |it| it.suspend).await?;
+    api.suspend_live(&hub.name, &key, only_reason(why)?).await?;
     done(&key)
 }
 
@@ -154,13 +150,13 @@ pub(super) async fn suspend(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn resume(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "resume", |it| it.resume).await?;
+    let (hub, key) = permitted(&api, &hub, &id, "resume", |it| it.resume).await?;
     let id = key.id.as_str().to_owned();
-    dashboard.resume(&hub.name, id, only_reason(why)?).await?;
+    api.resume(&hub.name, id, only_reason(why)?).await?;
     done(&key)
 }
 
@@ -169,14 +165,14 @@ pub(super) async fn resume(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = TerminateRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn terminate(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<TerminateRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "terminate", |it| it.terminate).await?;
+    let (hub, key) = permitted(&api, &hub, &id, "terminate", |it| it.terminate).await?;
     let output = how.reason.map(|reason| as_output(&reason));
     let recursive = how.recursive.unwrap_or(true);
-    dashboard.end(&hub.name, &key, output, recursive).await?;
+    api.end(&hub.name, &key, output, recursive).await?;
     done(&key)
 }
 
@@ -185,19 +181,19 @@ pub(super) async fn terminate(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RestartRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn restart(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     trace: CallerTrace,
     Body(how): Body<RestartRequest>,
 ) -> Answer<InstanceRef> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "restart", |it| it.restart).await?;
+    let (hub, key) = permitted(&api, &hub, &id, "restart", |it| it.restart).await?;
     let id = key.id.as_str().to_owned();
-    let is_scheduled = crate::schedule::lookup::is_scheduled_run(&dashboard, &key).await?;
+    let is_scheduled = crate::schedule::lookup::is_scheduled_run(&api, &key).await?;
     let with_new_id = how.new_instance_id.unwrap_or(!is_scheduled);
     if with_new_id && is_scheduled {
         return Err(crate::schedule::lookup::loses_due_time().about("newInstanceId"));
     }
-    let instance_id = dashboard.restart(&hub.name, id, with_new_id, trace).await?;
+    let instance_id = api.restart(&hub.name, id, with_new_id, trace).await?;
     answer(InstanceRef { instance_id })
 }
 
@@ -207,12 +203,12 @@ pub(super) async fn restart(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = Rewound)))]
 pub(super) async fn rewind(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<ReasonRequest>,
 ) -> Answer<Rewound> {
     let wanted = Wanted::from(&how);
-    wanted.check(&dashboard)?;
+    wanted.check(&api)?;
     // With `reopen`, the rewind itself explains what is wrong with the status.
     let permit = |it: Actions| {
         if wanted.reopen {
@@ -221,16 +217,9 @@ pub(super) async fn rewind(
             it.rewind
         }
     };
-    let (hub, key) = permitted(&dashboard, &hub, &id, "rewind", permit).await?;
+    let (hub, key) = permitted(&api, &hub, &id, "rewind", permit).await?;
     let execution = how.execution_id.map(ExecutionId::new);
-    let events = rewinds::rewind(
-        &dashboard,
-        (&hub.name, &key),
-        &wanted,
-        execution,
-        how.reason,
-    )
-    .await?;
+    let events = rewinds::rewind(&api, (&hub.name, &key), &wanted, execution, how.reason).await?;
     answer(Rewound {
         instance_id: key.id.as_str().to_owned(),
         delivered_events: events.delivered,
@@ -244,11 +233,11 @@ pub(super) async fn rewind(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RetryRequest,
     responses((status = 200, body = Retried)))]
 pub(super) async fn retry(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<RetryRequest>,
 ) -> Answer<Retried> {
-    let (found, key) = key(&dashboard, &hub, &id)?;
+    let (found, key) = key(&api, &hub, &id)?;
     if how.no_hold == Some(true) {
         if how.force == Some(true) || how.replay == Some(true) {
             return Err(
@@ -257,19 +246,19 @@ pub(super) async fn retry(
                     .hint("send them in separate requests"),
             );
         }
-        view(&dashboard, &found, &key).await?;
+        view(&api, &found, &key).await?;
         audit::notes().instance(retry::GIVE_UP, key.id.as_str());
-        return answer(retry::held(&dashboard, &key, NextMismatch::Fails).await?);
+        return answer(retry::held(&api, &key, NextMismatch::Fails).await?);
     }
-    if let Err(refusal) = permitted(&dashboard, &hub, &id, "retry", |it| it.retry).await {
+    if let Err(refusal) = permitted(&api, &hub, &id, "retry", |it| it.retry).await {
         // A suspended or ended instance can still have held activities.
         let is_for_status =
             refusal.code() == ErrorCode::FailedPrecondition && how.replay != Some(true);
-        if !is_for_status || !retry::may_have_held_work(&dashboard, &key).await? {
+        if !is_for_status || !retry::may_have_held_work(&api, &key).await? {
             return Err(refusal);
         }
         audit::notes().instance("retry", key.id.as_str());
-        return answer(retry::held(&dashboard, &key, NextMismatch::Holds).await?);
+        return answer(retry::held(&api, &key, NextMismatch::Holds).await?);
     }
     audit::notes().instance("retry", key.id.as_str());
     let timers = if how.force == Some(true) {
@@ -278,8 +267,8 @@ pub(super) async fn retry(
         Timers::OfPolicies(None)
     };
     answer(match how.replay {
-        Some(true) => retry::with_replay(&dashboard, &key, timers).await?,
-        _ => retry::now(&dashboard, &key, timers).await?,
+        Some(true) => retry::with_replay(&api, &key, timers).await?,
+        _ => retry::now(&api, &key, timers).await?,
     })
 }
 
@@ -288,16 +277,14 @@ pub(super) async fn retry(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = PurgeRequest,
     responses((status = 200, body = Purged)))]
 pub(super) async fn purge(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<PurgeRequest>,
 ) -> Answer<Purged> {
-    let (hub, key) = permitted(&dashboard, &hub, &id, "purge", |it| it.purge).await?;
+    let (hub, key) = permitted(&api, &hub, &id, "purge", |it| it.purge).await?;
     let instance_id = key.id.as_str().to_owned();
     let recursive = how.recursive.unwrap_or(false);
-    let deleted = dashboard
-        .purge(&hub.name, instance_id.clone(), recursive)
-        .await?;
+    let deleted = api.purge(&hub.name, instance_id.clone(), recursive).await?;
     answer(Purged {
         instance_id,
         deleted,

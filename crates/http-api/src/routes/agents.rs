@@ -17,7 +17,7 @@ use super::entities::{entity_id, find, no_entity, parts};
 use super::{Answer, answer};
 use crate::json::{Body, Query};
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, to_hub};
+use crate::state::{ApiState, to_hub};
 use crate::{agent, render};
 
 const LIMIT_DEFAULT: i32 = 50;
@@ -42,11 +42,11 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/agents", tag = "entities",
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Page<AgentSession>)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Page<AgentSession>> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let begin = match (parameters.name, parameters.key) {
         (None, None) => format!("@{AGENT_PREFIX}"),
         (Some(name), key) => format!("@{name}@{}", key.unwrap_or_default()),
@@ -67,8 +67,8 @@ pub(super) async fn list(
         continuation_token: parameters.cursor,
         ..EntityQuery::default()
     };
-    let (entities, next) = find(&dashboard, &hub, query).await?;
-    let limit = dashboard.payload_limit(&hub);
+    let (entities, next) = find(&api, &hub, query).await?;
+    let limit = api.payload_limit(&hub);
     let sessions = entities.into_iter().filter_map(|it| {
         let state = it.serialized_state?;
         let modified_at =
@@ -88,17 +88,17 @@ pub(super) async fn list(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/agents/{id}", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Transcript)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Transcript> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, session_id(&id)?);
-    let _permit = dashboard.budget().take().await?;
-    let view = dashboard.router().client(&key).entity(&key, false).await?;
+    let _permit = api.budget().take().await?;
+    let view = api.router().client(&key).entity(&key, false).await?;
     let (state, view) = view
         .and_then(|it| Some((it.state.clone()?, it)))
         .ok_or_else(|| no_entity(&hub, &key.id))?;
-    let size = StateSize::new(state.len() as u64, dashboard.payload_limit(&hub));
+    let size = StateSize::new(state.len() as u64, api.payload_limit(&hub));
     let (id, modified_at) = (key.id.as_str().to_owned(), render::time(view.modified_at));
     let read = transcript(id, modified_at, view.backlog.into(), size, &state);
     answer(read.ok_or_else(|| {
@@ -115,11 +115,11 @@ pub(super) async fn get(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = AgentMessageRequest,
     responses((status = 202, body = InstanceRef)))]
 pub(super) async fn message(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(AgentMessageRequest { text }): Body<AgentMessageRequest>,
 ) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let instance_id = session_id(&id)?.as_str().to_owned();
     if text.trim().is_empty() {
         return Err(Refusal::invalid("the message is empty").about("text"));
@@ -127,8 +127,8 @@ pub(super) async fn message(
     // The agent runs each correlation id once, so it must differ from those of all earlier messages of the session.
     let correlation_id = format!(
         "longhaul-{}-{}",
-        dashboard.about().node.id,
-        render::timestamp(dashboard.now()).as_nanos()
+        api.about().node.id,
+        render::timestamp(api.now()).as_nanos()
     );
     let signal = SignalEntityRequest {
         instance_id: instance_id.clone(),
@@ -136,8 +136,7 @@ pub(super) async fn message(
         input: Some(agent::request(&text, &correlation_id)),
         ..SignalEntityRequest::default()
     };
-    dashboard
-        .calls()
+    api.calls()
         .signal_entity(to_hub(&hub.name, signal)?)
         .await?;
     Ok((StatusCode::ACCEPTED, Json(InstanceRef { instance_id })))

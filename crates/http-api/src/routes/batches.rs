@@ -29,7 +29,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::rewinds::{self, Wanted};
 use crate::search::{self, search};
-use crate::state::{Dashboard, Hub, to_hub};
+use crate::state::{ApiState, Hub, to_hub};
 use crate::unmatched::{self, Report};
 
 const LISTED_MAX: usize = 1_000;
@@ -46,15 +46,15 @@ const CHECKED_AT_ONCE: usize = 64;
     request_body = BatchRequest,
     responses((status = 200, body = BatchPlan, description = "The plan, if `dryRun` is set"), (status = 202, body = Batch)))]
 pub(super) async fn create(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
     Body(request): Body<BatchRequest>,
 ) -> Result<(StatusCode, Json<serde_json::Value>), Refusal> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let rewind = Wanted::from(&request);
     match request.action {
-        BatchAction::Rewind => rewind.check(&dashboard)?,
+        BatchAction::Rewind => rewind.check(&api)?,
         _ => rewind.forbid()?,
     }
     let is_retry = request.action == BatchAction::Retry;
@@ -65,12 +65,12 @@ pub(super) async fn create(
         let message = "force is only valid with the retry action, and not with noHold";
         return Err(Refusal::invalid(message).about("force"));
     }
-    let (mut target, terms) = target(&dashboard, &request)?;
+    let (mut target, terms) = target(&api, &request)?;
     if rewind.reopen && request.instance_ids.is_none() {
         selection::check_names_status(&terms)?;
     }
     let operation = Operation::of(&request);
-    let (mut plan, matches, eligible) = plan(&dashboard, &hub, &operation, &target).await?;
+    let (mut plan, matches, eligible) = plan(&api, &hub, &operation, &target).await?;
     plan.terms = terms;
     // A caller that confirms a plan has seen its warnings.
     if let Target::Found {
@@ -83,7 +83,7 @@ pub(super) async fn create(
         && (request.dry_run == Some(true) || request.as_of.is_none())
     {
         let filter = selection::filter(q, *root, zone, *before)?;
-        let (router, terms) = (dashboard.router(), &mut plan.terms);
+        let (router, terms) = (api.router(), &mut plan.terms);
         let misspelled =
             unmatched::check(router, (hub.id, &filter), &matches, Report::All, terms).await;
         if let Some(reason) = misspelled.filter(|_| request.dry_run != Some(true)) {
@@ -101,11 +101,11 @@ pub(super) async fn create(
     };
     if request.dry_run.unwrap_or(false) {
         audit::notes().object("plan a batch job", selection);
-        plan.sample = attention::rows(&dashboard, &matches[..matches.len().min(SAMPLE)]).await;
+        plan.sample = attention::rows(&api, &matches[..matches.len().min(SAMPLE)]).await;
         if request.action == BatchAction::Rewind {
             let eligible = rewinds::batch::sample(eligible.into_iter().map(|it| &matches[it]));
             // A plan is still useful without this part.
-            plan.rewinds = rewinds::batch::preview(&dashboard, &hub.name, &rewind, eligible)
+            plan.rewinds = rewinds::batch::preview(&api, &hub.name, &rewind, eligible)
                 .await
                 .ok();
         }
@@ -120,14 +120,11 @@ pub(super) async fn create(
     }
     audit::notes().object(operation.verb(), format!("a batch job for {selection}"));
     let keeps_tenants = operation == Operation::Copy;
-    let id_separators = keeps_tenants.then(|| dashboard.queues(hub.id).id_separators());
+    let id_separators = keeps_tenants.then(|| api.queues(hub.id).id_separators());
     let job = Job {
         id_separators: id_separators.unwrap_or_default(),
         by: Some(caller.caller().identity().clone()),
-        created_in_pause: dashboard
-            .queues(hub.id)
-            .pause_of_restore()
-            .map(|it| it.since),
+        created_in_pause: api.queues(hub.id).pause_of_restore().map(|it| it.since),
         reason: request.reason,
         recursive: request.recursive,
         expected: plan.complete.then_some(plan.matches),
@@ -135,19 +132,16 @@ pub(super) async fn create(
             .then(|| Counted::rewound_with_parents(&matches, &operation)),
         ..Job::new(hub.name.clone(), operation, target)
     };
-    let client = dashboard.make_jobs_hub().await?;
+    let client = api.make_jobs_hub().await?;
     let start = CreateInstanceRequest {
         name: ORCHESTRATION.to_owned(),
         input: serde_json::to_string(&job).ok(),
         tags: [(HUB_TAG.to_owned(), hub.name.to_lowercase())].into(),
         ..CreateInstanceRequest::default()
     };
-    let started = dashboard
-        .calls()
-        .start_instance(to_hub(HUB, start)?)
-        .await?;
+    let started = api.calls().start_instance(to_hub(HUB, start)?).await?;
     let id = InstanceId::trusted(started.into_inner().instance_id);
-    let mut batch = read(&dashboard, &hub, client, id).await?.1;
+    let mut batch = read(&api, &hub, client, id).await?.1;
     // A job stores no warnings, because they are for the caller that creates it.
     for (term, typed) in batch.terms.iter_mut().flatten().zip(plan.terms) {
         term.unmatched = typed.unmatched;
@@ -156,8 +150,8 @@ pub(super) async fn create(
 }
 
 /// Returns the selection of instances in a request, and the terms of its filter.
-fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<Term>), Refusal> {
-    let now = dashboard.now();
+fn target(api: &ApiState, request: &BatchRequest) -> Result<(Target, Vec<Term>), Refusal> {
+    let now = api.now();
     let as_of = request.as_of.map_or(now, |as_of| as_of.min(now));
     // With a time, a step that runs twice does not reopen the instances that have finished since its first run.
     let is_planned =
@@ -205,7 +199,7 @@ fn target(dashboard: &Dashboard, request: &BatchRequest) -> Result<(Target, Vec<
 /// Counts the matching instances, as [`search::each`] finds them. Returns a plan without a sample and terms, the matches, and
 /// the positions of those that are eligible.
 async fn plan(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     operation: &Operation,
     target: &Target,
@@ -225,7 +219,7 @@ async fn plan(
         Target::Listed { ids, .. } => {
             let views = ids.iter().map(|id| {
                 let key = InstanceKey::new(hub.id, InstanceId::trusted(id.as_str()));
-                async move { dashboard.look_up(&key).await }
+                async move { api.look_up(&key).await }
             });
             for (id, view) in ids.iter().zip(join_all(views).await) {
                 match view? {
@@ -248,7 +242,7 @@ async fn plan(
                     matches.push(for_plan(view, matches.len()));
                 }
             };
-            let reached = search::each(dashboard, hub.id, &filter, count).await?;
+            let reached = search::each(api, hub.id, &filter, count).await?;
             plan.complete = reached.is_none();
         }
     }
@@ -260,7 +254,7 @@ async fn plan(
     {
         let permits = lot
             .iter()
-            .map(|view| selection::permit(dashboard, operation, view, as_of));
+            .map(|view| selection::permit(api, operation, view, as_of));
         for (position, permit) in (first..).zip(join_all(permits).await) {
             eligible.extend(permit?.allowed.then_some(position));
         }
@@ -282,11 +276,11 @@ fn for_plan(view: &InstanceView, position: usize) -> InstanceView {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/batches", tag = "batches", params(("hub" = String, Path)),
     responses((status = 200, body = BatchList)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
 ) -> Answer<BatchList> {
-    let hub = dashboard.hub(&hub)?;
-    let Some(client) = dashboard.jobs_hub() else {
+    let hub = api.hub(&hub)?;
+    let Some(client) = api.jobs_hub() else {
         return answer(BatchList { items: Vec::new() });
     };
     let wanted = InstanceSearch {
@@ -296,20 +290,13 @@ pub(super) async fn list(
         }],
         ..InstanceSearch::all_of(client)
     };
-    let permit = dashboard.budget().take().await?;
-    let found = search(
-        dashboard.router(),
-        &wanted,
-        Direction::Backwards,
-        None,
-        JOBS_MAX,
-    )
-    .await?;
+    let permit = api.budget().take().await?;
+    let found = search(api.router(), &wanted, Direction::Backwards, None, JOBS_MAX).await?;
     // Search results have no inputs, but the input holds the job. So each job is read separately.
     let jobs = found
         .views
         .into_iter()
-        .map(|view| read(&dashboard, &hub, client, view.key.id));
+        .map(|view| read(&api, &hub, client, view.key.id));
     let jobs = join_all(jobs).await.into_iter().flatten();
     drop(permit);
     let mut followed = 0;
@@ -318,10 +305,10 @@ pub(super) async fn list(
         if batches::outcome::has_counts(&batch) {
             followed += job.changed.len();
         }
-        let dashboard = &dashboard;
+        let api = &api;
         async move {
             match has_room {
-                true => batches::outcome::with_counts(dashboard, hub.id, job, batch).await,
+                true => batches::outcome::with_counts(api, hub.id, job, batch).await,
                 false => batch,
             }
         }
@@ -333,13 +320,13 @@ pub(super) async fn list(
 }
 
 async fn read(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     client: HubId,
     id: InstanceId,
 ) -> Result<(Job, Batch), Refusal> {
     let key = InstanceKey::new(client, id);
-    let view = dashboard.look_up(&key).await?;
+    let view = api.look_up(&key).await?;
     let job = view
         .as_ref()
         .and_then(|view| Some((Job::of_view(view)?, view)));
@@ -355,16 +342,16 @@ async fn read(
 }
 
 async fn named(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &str,
     id: &str,
 ) -> Result<(Hub, HubId, InstanceId, Job, Batch), Refusal> {
-    let hub = dashboard.hub(hub)?;
+    let hub = api.hub(hub)?;
     let id = InstanceId::parse(id).map_err(|it| Refusal::invalid(it.to_string()).about("id"))?;
-    let client = dashboard
+    let client = api
         .jobs_hub()
         .ok_or_else(|| Refusal::not_found("there are no batch jobs"))?;
-    let (job, batch) = read(dashboard, &hub, client, id.clone()).await?;
+    let (job, batch) = read(api, &hub, client, id.clone()).await?;
     Ok((hub, client, id, job, batch))
 }
 
@@ -372,21 +359,21 @@ async fn named(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/batches/{id}", tag = "batches",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Batch)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Batch> {
-    let (hub, _, _, job, batch) = named(&dashboard, &hub, &id).await?;
-    answer(batches::outcome::with_counts(&dashboard, hub.id, job, batch).await)
+    let (hub, _, _, job, batch) = named(&api, &hub, &id).await?;
+    answer(batches::outcome::with_counts(&api, hub.id, job, batch).await)
 }
 
 /// Lists the instances that a batch job did not change, with the reasons.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/batches/{id}/failures", tag = "batches",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = BatchFailures)))]
 pub(super) async fn failures(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<BatchFailures> {
-    let (.., job, _) = named(&dashboard, &hub, &id).await?;
+    let (.., job, _) = named(&api, &hub, &id).await?;
     let all = job.skipped + job.failed;
     let more = all.saturating_sub(batches::FAILURES_MAX as u64);
     answer(BatchFailures {
@@ -399,21 +386,21 @@ pub(super) async fn failures(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/batches/{id}/outcome", tag = "batches",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = BatchOutcome)))]
 pub(super) async fn outcome(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<BatchOutcome> {
-    let (hub, _, _, job, batch) = named(&dashboard, &hub, &id).await?;
-    answer(batches::outcome::read(&dashboard, hub.id, job, &batch).await?)
+    let (hub, _, _, job, batch) = named(&api, &hub, &id).await?;
+    answer(batches::outcome::read(&api, hub.id, job, &batch).await?)
 }
 
 /// Cancels a batch job. Changes already made are not undone.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/batches/{id}/cancel", tag = "batches",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Batch)))]
 pub(super) async fn cancel(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Batch> {
-    let (hub, client, id, _, batch) = named(&dashboard, &hub, &id).await?;
+    let (hub, client, id, _, batch) = named(&api, &hub, &id).await?;
     if batch.ended_at.is_some() {
         return Err(Refusal::new(
             ErrorCode::FailedPrecondition,
@@ -432,9 +419,8 @@ pub(super) async fn cancel(
     let mut skip = to_hub(HUB, skip)?;
     // The audit log names the job, and not its internal instance.
     skip.extensions_mut().clear();
-    dashboard
-        .calls()
+    api.calls()
         .skip_graceful_orchestration_terminations(skip)
         .await?;
-    answer(read(&dashboard, &hub, client, id).await?.1)
+    answer(read(&api, &hub, client, id).await?.1)
 }

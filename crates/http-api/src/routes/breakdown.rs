@@ -18,7 +18,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -39,22 +39,22 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/breakdown", tag = "orchestrations",
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Breakdown)))]
 pub(super) async fn breakdown(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Breakdown> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
-    let filter = filter(&dashboard, (&caller, &hub.name), q, parameters.root, zone)?;
-    let counted = count(&dashboard, hub.id, filter);
-    let breakdown = dashboard
+    let filter = filter(&api, (&caller, &hub.name), q, parameters.root, zone)?;
+    let counted = count(&api, hub.id, filter);
+    let breakdown = api
         .breakdowns()
         .get_for((hub.id, asked), parameters.age, counted);
     let mut breakdown = breakdown.await?;
     if !caller.in_hub(&hub.name).has(Right::Read) {
-        let aliases = CauseAliases::of_cluster(&dashboard);
+        let aliases = CauseAliases::of_cluster(&api);
         for cause in &mut breakdown.causes {
             aliases.redact(cause);
         }
@@ -62,10 +62,10 @@ pub(super) async fn breakdown(
     answer(breakdown)
 }
 
-async fn count(dashboard: &Dashboard, hub: HubId, filter: Filter) -> Result<Breakdown, Refusal> {
-    let as_of = dashboard.now();
+async fn count(api: &ApiState, hub: HubId, filter: Filter) -> Result<Breakdown, Refusal> {
+    let as_of = api.now();
     let mut counts = CauseCounts::default();
-    let reached = search::each(dashboard, hub, &filter, |view| counts.add(view)).await?;
+    let reached = search::each(api, hub, &filter, |view| counts.add(view)).await?;
     // The filter of a cause must not find the older instances that were not counted.
     let scope = reached.as_ref().map(|reached| {
         let from = counts.keep_after(filter.order(), reached.at);
@@ -76,8 +76,8 @@ async fn count(dashboard: &Dashboard, hub: HubId, filter: Filter) -> Result<Brea
     });
     let (total, by_status) = (counts.total, std::mem::take(&mut counts.by_status));
     let mut causes = counts.causes(None, &scope.unwrap_or_default());
-    add_steps(dashboard, hub, &mut causes).await;
-    add_other_failed_steps(dashboard, hub, &mut causes).await;
+    add_steps(api, hub, &mut causes).await;
+    add_other_failed_steps(api, hub, &mut causes).await;
     Ok(Breakdown {
         as_of,
         total,

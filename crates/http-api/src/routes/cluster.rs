@@ -10,12 +10,12 @@ use longhaul_proto::admin::v1 as admin;
 use super::{Answer, answer, overview};
 use crate::json::Body;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Returns the cluster's nodes, partitions and health findings, as seen by the responding node.
 #[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
-pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
-    let (cluster, health) = tokio::join!(dashboard.admin().cluster(), dashboard.admin().health());
+pub(super) async fn get(State(api): State<ApiState>) -> Answer<Cluster> {
+    let (cluster, health) = tokio::join!(api.admin().cluster(), api.admin().health());
     let cluster = cluster?;
     // The health report may fail when the cluster has problems. The rest is still useful then.
     let health = health.unwrap_or_default();
@@ -41,17 +41,17 @@ pub(super) async fn get(State(dashboard): State<Dashboard>) -> Answer<Cluster> {
 
 /// Returns the state of the continuous backup.
 #[utoipa::path(get, path = "/api/v1/backup", tag = "cluster", responses((status = 200, body = BackupStatus)))]
-pub(super) async fn backup(State(dashboard): State<Dashboard>) -> Answer<BackupStatus> {
-    let status = dashboard.admin().backup_status().await?;
+pub(super) async fn backup(State(api): State<ApiState>) -> Answer<BackupStatus> {
+    let status = api.admin().backup_status().await?;
     answer(longhaul_backup::shown_status(status))
 }
 
 /// Asks each partition leader to upload a new base snapshot for the continuous backup. Responds
 /// without waiting for the uploads.
 #[utoipa::path(post, path = "/api/v1/backup/bases", tag = "cluster", responses((status = 200, body = BaseRenewal)))]
-pub(super) async fn renew_bases(State(dashboard): State<Dashboard>) -> Answer<BaseRenewal> {
+pub(super) async fn renew_bases(State(api): State<ApiState>) -> Answer<BaseRenewal> {
     crate::audit::notes().object("renew bases", "the cluster".to_owned());
-    let requested_at = dashboard
+    let requested_at = api
         .renew_bases()
         .map_err(|reason| Refusal::new(ErrorCode::FailedPrecondition, reason))?;
     answer(BaseRenewal { requested_at })
@@ -125,7 +125,7 @@ fn partition(partition: admin::Partition) -> ClusterPartition {
 #[utoipa::path(post, path = "/api/v1/cluster/partitions/{id}/leader", tag = "cluster",
     params(("id" = u32, Path)), request_body = NodeChoice, responses((status = 200, body = NodeChoice)))]
 pub(super) async fn transfer(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(partition): Path<u32>,
     Body(to): Body<NodeChoice>,
 ) -> Answer<NodeChoice> {
@@ -137,7 +137,7 @@ pub(super) async fn transfer(
         partition,
         to: Some(admin::transfer_leader_request::To::Id(to.node)),
     };
-    let transferred = dashboard.admin().transfer_leader(request).await?;
+    let transferred = api.admin().transfer_leader(request).await?;
     answer(NodeChoice {
         node: transferred.node,
     })
@@ -148,7 +148,7 @@ pub(super) async fn transfer(
 #[utoipa::path(post, path = "/api/v1/cluster/nodes/{id}/state", tag = "cluster",
     params(("id" = u64, Path)), request_body = NodeStateRequest, responses((status = 200, body = NodeChoice)))]
 pub(super) async fn set_state(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(node): Path<u64>,
     Body(wanted): Body<NodeStateRequest>,
 ) -> Answer<NodeChoice> {
@@ -170,6 +170,6 @@ pub(super) async fn set_state(
         only_if_down: false,
         node: Some(admin::set_node_state_request::Node::Id(node)),
     };
-    let set = dashboard.admin().set_node_state(request).await?;
+    let set = api.admin().set_node_state(request).await?;
     answer(NodeChoice { node: set.node })
 }

@@ -10,7 +10,7 @@ use super::{Answer, answer};
 use crate::connecting::Connecting;
 use crate::json::Query;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Languages whose SDK has no work item filters. Their workers would fail other applications' work, so their examples run
 /// in [`SAMPLE_HUB`].
@@ -90,10 +90,10 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/connect", tag = "server", params(Parameters),
     responses((status = 200, body = Connect)))]
 pub(super) async fn connect(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Connect> {
-    let grpc = &dashboard.about().grpc;
+    let grpc = &api.about().grpc;
     let is_every = matches!(grpc.host.as_str(), "0.0.0.0" | "::" | "[::]" | "*");
     let bound = if is_every { "localhost" } else { &grpc.host };
     let host = parameters.host.filter(|host| is_host(host));
@@ -101,9 +101,9 @@ pub(super) async fn connect(
     let hub = parameters.hub.unwrap_or_else(|| "default".to_owned());
     // The examples are commands and source code, which no link may extend.
     HubName::parse(&hub).map_err(|invalid| Refusal::invalid(invalid.to_string()).about("hub"))?;
-    let connecting = dashboard.connecting();
+    let connecting = api.connecting();
     let endpoint = connecting.endpoint(&host, grpc.port);
-    let creates_hubs = dashboard.hubs().is_dynamic();
+    let creates_hubs = api.hubs().is_dynamic();
     let snippets = SNIPPETS.map(|(language, title, install, code)| {
         let connecting = connecting.of(language);
         let has_own_hub = UNFILTERED.contains(&language);

@@ -31,7 +31,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render::{self, Cut};
 use crate::retry::{self, Timers};
-use crate::state::{Dashboard, Hub, to_hub};
+use crate::state::{ApiState, Hub, to_hub};
 use crate::why;
 
 const LIMIT_DEFAULT: i32 = 50;
@@ -60,11 +60,11 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities", tag = "entities",
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Page<Entity>)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Page<Entity>> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let begin = match (parameters.name, parameters.key) {
         (None, None) => None,
         (Some(name), key) => Some(format!("@{name}@{}", key.unwrap_or_default())),
@@ -89,8 +89,8 @@ pub(super) async fn list(
         continuation_token: parameters.cursor,
         ..EntityQuery::default()
     };
-    let (entities, next) = find(&dashboard, &hub, query).await?;
-    let limit = dashboard.payload_limit(&hub);
+    let (entities, next) = find(&api, &hub, query).await?;
+    let limit = api.payload_limit(&hub);
     let items = entities
         .into_iter()
         .map(|it| of_metadata(it, limit))
@@ -100,13 +100,13 @@ pub(super) async fn list(
 
 /// Returns one page of entities, and the cursor of the next one.
 pub(super) async fn find(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     query: EntityQuery,
 ) -> Result<(Vec<EntityMetadata>, Option<String>), Refusal> {
-    let _permit = dashboard.budget().take().await?;
+    let _permit = api.budget().take().await?;
     let request = QueryEntitiesRequest { query: Some(query) };
-    let found = dashboard
+    let found = api
         .calls()
         .query_entities(to_hub(&hub.name, request)?)
         .await?;
@@ -135,13 +135,13 @@ pub(super) struct GetParameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities/{id}", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path), GetParameters), responses((status = 200, body = Entity)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<GetParameters>,
 ) -> Answer<Entity> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
-    let client = dashboard.router().client(&key);
+    let client = api.router().client(&key);
     let (view, inspection) = tokio::try_join!(client.entity(&key, true), client.inspect(&key))?;
     let record = inspection.map(|it| it.record);
     let record = record.filter(|it| !it.failures.is_empty());
@@ -161,12 +161,7 @@ pub(super) async fn get(
         },
     };
     let failures = record.map(|it| it.failures).unwrap_or_default();
-    answer(of_view(
-        &hub.name,
-        view,
-        &failures,
-        dashboard.payload_limit(&hub),
-    ))
+    answer(of_view(&hub.name, view, &failures, api.payload_limit(&hub)))
 }
 
 /// Downloads the state of an entity as text.
@@ -174,12 +169,12 @@ pub(super) async fn get(
     params(("hub" = String, Path), ("id" = String, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn state(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Result<Response, Refusal> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
-    let view = dashboard.router().client(&key).entity(&key, false).await?;
+    let view = api.router().client(&key).entity(&key, false).await?;
     let state = view.and_then(|view| view.state);
     let state = state.ok_or_else(|| no_entity(&hub, &key.id))?;
     Ok(download(state, "state.txt"))
@@ -204,12 +199,12 @@ fn only_failures(hub: &Hub, id: &InstanceId) -> Refusal {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/entities/{id}/why", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Why)))]
 pub(super) async fn why(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Why> {
-    let hub = dashboard.hub(&hub)?;
-    let why = why::instance(&dashboard, &hub, entity_id(&id)?).await?;
+    let hub = api.hub(&hub)?;
+    let why = why::instance(&api, &hub, entity_id(&id)?).await?;
     answer(caller.shown(&hub.name, why))
 }
 
@@ -218,11 +213,11 @@ pub(super) async fn why(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = SignalRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn signal(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(signal): Body<SignalRequest>,
 ) -> Answer<InstanceRef> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let id = entity_id(&id)?;
     let input = input(signal.input, signal.input_text)?;
     let signal = SignalEntityRequest {
@@ -232,8 +227,7 @@ pub(super) async fn signal(
         scheduled_time: signal.scheduled_time.map(render::to_wire),
         ..SignalEntityRequest::default()
     };
-    dashboard
-        .calls()
+    api.calls()
         .signal_entity(to_hub(&hub.name, signal)?)
         .await?;
     answer(InstanceRef {
@@ -246,17 +240,17 @@ pub(super) async fn signal(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = Option<EntityRetryRequest>,
     responses((status = 200, body = Retried)))]
 pub(super) async fn retry(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     OptionalBody(how): OptionalBody<EntityRetryRequest>,
 ) -> Answer<Retried> {
-    let key = InstanceKey::new(dashboard.hub(&hub)?.id, entity_id(&id)?);
+    let key = InstanceKey::new(api.hub(&hub)?.id, entity_id(&id)?);
     if how.no_hold == Some(true) {
         audit::notes().instance(retry::GIVE_UP, key.id.as_str());
-        return answer(retry::held(&dashboard, &key, NextMismatch::Fails).await?);
+        return answer(retry::held(&api, &key, NextMismatch::Fails).await?);
     }
     audit::notes().instance("retry", key.id.as_str());
-    answer(retry::now(&dashboard, &key, Timers::OfPolicies(None)).await?)
+    answer(retry::now(&api, &key, Timers::OfPolicies(None)).await?)
 }
 
 /// Deletes an entity, including its state and failures. A later operation creates it again. The
@@ -264,12 +258,12 @@ pub(super) async fn retry(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/entities/{id}/delete", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = EntitiesDeleted)))]
 pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<EntitiesDeleted> {
-    let (hub, id) = (dashboard.hub(&hub)?, entity_id(&id)?);
+    let (hub, id) = (api.hub(&hub)?, entity_id(&id)?);
     let key = InstanceKey::new(hub.id, id.clone());
-    let view = dashboard.router().client(&key).entity(&key, true).await?;
+    let view = api.router().client(&key).entity(&key, true).await?;
     if let Some(holder) = view.and_then(|it| it.locked_by) {
         let message = format!(
             "it is locked by {holder}, and another orchestration could enter that critical section"
@@ -277,7 +271,7 @@ pub(super) async fn delete(
         return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
             .hint("wait until the lock is released, or terminate its holder"));
     }
-    match purge(&dashboard, &hub, vec![id.as_str().to_owned()]).await? {
+    match purge(&api, &hub, vec![id.as_str().to_owned()]).await? {
         0 => Err(no_entity(&hub, &id)),
         deleted => answer(EntitiesDeleted {
             deleted,
@@ -291,11 +285,11 @@ pub(super) async fn delete(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/entities/delete", tag = "entities",
     params(("hub" = String, Path)), request_body = EntityDeletion, responses((status = 200, body = EntitiesDeleted)))]
 pub(super) async fn delete_all(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(EntityDeletion { name, confirm }): Body<EntityDeletion>,
 ) -> Answer<EntitiesDeleted> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     if name.is_empty() || name.contains('@') {
         return Err(Refusal::invalid("an entity name cannot be empty or contain @").about("name"));
     }
@@ -312,11 +306,11 @@ pub(super) async fn delete_all(
             continuation_token: cursor,
             ..EntityQuery::default()
         };
-        let (mut entities, next) = find(&dashboard, &hub, query).await?;
+        let (mut entities, next) = find(&api, &hub, query).await?;
         locked += entities.extract_if(.., |it| it.locked_by.is_some()).count() as u64;
         if !entities.is_empty() {
             deleted += purge(
-                &dashboard,
+                &api,
                 &hub,
                 entities.into_iter().map(|it| it.instance_id).collect(),
             )
@@ -334,11 +328,7 @@ pub(super) async fn delete_all(
 }
 
 /// Deletes entities, and returns how many existed.
-async fn purge(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    instance_ids: Vec<String>,
-) -> Result<u64, Refusal> {
+async fn purge(api: &ApiState, hub: &Hub, instance_ids: Vec<String>) -> Result<u64, Refusal> {
     for id in &instance_ids {
         audit::notes().instance("delete", id);
     }
@@ -354,7 +344,7 @@ async fn purge(
     request
         .extensions_mut()
         .remove::<longhaul_auth::AuditNotes>();
-    let purged = dashboard.calls().purge_instances(request).await?;
+    let purged = api.calls().purge_instances(request).await?;
     Ok(u64::try_from(purged.into_inner().deleted_instance_count).unwrap_or(0))
 }
 
@@ -363,17 +353,17 @@ async fn purge(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/entities/clean", tag = "entities",
     params(("hub" = String, Path)), request_body = CleanRequest, responses((status = 200, body = Cleaned)))]
 pub(super) async fn clean(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(what): Body<CleanRequest>,
 ) -> Answer<Cleaned> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let clean = CleanEntityStorageRequest {
         continuation_token: None,
         remove_empty_entities: what.remove_empty.unwrap_or(true),
         release_orphaned_locks: what.release_orphaned_locks.unwrap_or(true),
     };
-    let cleaned = dashboard
+    let cleaned = api
         .calls()
         .clean_entity_storage(to_hub(&hub.name, clean)?)
         .await?;

@@ -19,7 +19,7 @@ use crate::history::{self, Context};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render::Cut;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 const LIMIT_DEFAULT: usize = 500;
 const LIMIT_MAX: usize = 2_000;
@@ -48,19 +48,19 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/history", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path), Parameters), responses((status = 200, body = History)))]
 pub(super) async fn page(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<History> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, history) = read(&api, &hub, &key).await?;
     let path = path(&hub.name, key.id.as_str());
-    page_of(&dashboard, history, &path, &parameters)
+    page_of(&api, history, &path, &parameters)
 }
 
 /// Returns one page of the events that the API serves under `path`.
 pub(super) fn page_of(
-    dashboard: &Dashboard,
+    api: &ApiState,
     history: CommittedHistory,
     path: &str,
     parameters: &Parameters,
@@ -89,19 +89,19 @@ pub(super) fn page_of(
         next: window.next.map(|next| cursor::seal(&next.to_string())),
         total: events.len() as u64,
         restarted: restarted.then_some(true),
-        as_of: dashboard.now(),
+        as_of: api.now(),
     })
 }
 
 /// Reads the history of an instance. The caller must hold the permit while it processes the history.
 pub(super) async fn read<'a>(
-    dashboard: &'a Dashboard,
+    api: &'a ApiState,
     hub: &Hub,
     key: &InstanceKey,
 ) -> Result<(SemaphorePermit<'a>, CommittedHistory), Refusal> {
-    let permit = dashboard.budget().take().await?;
-    let history = dashboard.router().client(key).history(key).await?;
-    let history = history.ok_or_else(|| dashboard.no_instance(hub, &key.id))?;
+    let permit = api.budget().take().await?;
+    let history = api.router().client(key).history(key).await?;
+    let history = history.ok_or_else(|| api.no_instance(hub, &key.id))?;
     Ok((permit, history))
 }
 
@@ -167,11 +167,11 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
     params(("hub" = String, Path), ("id" = String, Path), ("index" = usize, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn payload(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, index)): Path<(String, String, usize)>,
 ) -> Result<Response, Refusal> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, history) = read(&api, &hub, &key).await?;
     payload_of(history, &key, index)
 }
 
@@ -193,11 +193,11 @@ pub(super) fn payload_of(
     params(("hub" = String, Path), ("id" = String, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn export(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Result<Response, Refusal> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, history) = read(&api, &hub, &key).await?;
     let path = path(&hub.name, key.id.as_str());
     Ok(export_of(history, &key, path, "history"))
 }

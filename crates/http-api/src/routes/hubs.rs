@@ -21,25 +21,25 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search::{COUNTED_MAX, search, visit};
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Number of newest instances from which names are collected.
 const NAMED_BY_MAX: usize = 200;
 
 /// Lists the task hubs that the caller may see.
 #[utoipa::path(get, path = "/api/v1/hubs", tag = "hubs", responses((status = 200, body = HubList)))]
-pub(super) async fn list(State(dashboard): State<Dashboard>, caller: Permitted) -> Answer<HubList> {
-    let work = dashboard.work(None).await?;
-    let mut hubs = dashboard.hubs().list();
+pub(super) async fn list(State(api): State<ApiState>, caller: Permitted) -> Answer<HubList> {
+    let work = api.work(None).await?;
+    let mut hubs = api.hubs().list();
     hubs.retain(|(_, name)| caller.sees(name.as_str()));
     let ids: Vec<HubId> = hubs.iter().map(|(id, _)| *id).collect();
-    let mut counts = dashboard.counts_of(&ids).await;
+    let mut counts = api.counts_of(&ids).await;
     let items = hubs
         .iter()
-        .map(|(id, name)| hub(&dashboard, &caller, &work, (*id, name), counts.remove(id)));
+        .map(|(id, name)| hub(&api, &caller, &work, (*id, name), counts.remove(id)));
     answer(HubList {
         items: items.collect(),
-        dynamic: dashboard.hubs().is_dynamic(),
+        dynamic: api.hubs().is_dynamic(),
     })
 }
 
@@ -47,15 +47,15 @@ pub(super) async fn list(State(dashboard): State<Dashboard>, caller: Permitted) 
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Hub)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(name): Path<String>,
 ) -> Answer<Hub> {
-    let found = dashboard.hub(&name)?;
-    let work = dashboard.work(Some(found.id)).await?;
-    let counts = dashboard.counts_of(&[found.id]).await.remove(&found.id);
+    let found = api.hub(&name)?;
+    let work = api.work(Some(found.id)).await?;
+    let counts = api.counts_of(&[found.id]).await.remove(&found.id);
     answer(hub(
-        &dashboard,
+        &api,
         &caller,
         &work,
         (found.id, &name_of(&found.name)?),
@@ -67,46 +67,42 @@ pub(super) async fn get(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/settings", tag = "hubs", params(("hub" = String, Path)),
     request_body = HubChange, responses((status = 200, body = Hub)))]
 pub(super) async fn change(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(name): Path<String>,
     Body(change): Body<HubChange>,
 ) -> Answer<Hub> {
-    let hub = dashboard.hub(&name)?;
+    let hub = api.hub(&name)?;
     let found = name_of(&hub.name)?;
     let settings = serde_json::to_string(&change).unwrap_or_default();
     crate::audit::notes().object("change", format!("task hub {found}: {settings}"));
     match &change.confirm {
         Some(confirmed) => confirm(&hub.name, Some(confirmed.as_str()))?,
         None if change.retention.is_some() => {
-            let ages = dashboard.hubs().retention_after(&found, &change)?;
-            check_deletes_nothing(&dashboard, (hub.id, &found), ages).await?;
+            let ages = api.hubs().retention_after(&found, &change)?;
+            check_deletes_nothing(&api, (hub.id, &found), ages).await?;
         }
         None => {}
     }
-    dashboard.hubs().change(found.clone(), &change).await?;
+    api.hubs().change(found.clone(), &change).await?;
     if change.on_code_mismatch.is_some() {
-        let choice = dashboard.hubs().settings(&found).on_code_mismatch;
-        if !dashboard
-            .router()
-            .confirm_hold_setting(hub.id, choice)
-            .await
-        {
+        let choice = api.hubs().settings(&found).on_code_mismatch;
+        if !api.router().confirm_hold_setting(hub.id, choice).await {
             tracing::warn!(hub = %found, "not all partition leaders have confirmed the new setting for code mismatches; they apply it once they are reachable, and `default` needs the same hubs.on_code_mismatch on all nodes");
         }
     }
-    get(State(dashboard), caller, Path(name)).await
+    get(State(api), caller, Path(name)).await
 }
 
 /// Rejects retention periods that would immediately delete instances which the present ones keep.
 async fn check_deletes_nothing(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, name): (HubId, &HubName),
     ages: RetentionAges,
 ) -> Result<(), Refusal> {
-    let (present, now) = (dashboard.hubs().retention(hub), dashboard.timestamp());
+    let (present, now) = (api.hubs().retention(hub), api.timestamp());
     let (mut count, mut is_complete) = (0_u64, true);
-    let _permit = dashboard.budget().take().await?;
+    let _permit = api.budget().take().await?;
     for status in StatusSet::ALL.terminal().iter() {
         let is_shorter = |age: &_| present.age(status).is_none_or(|it| *age < it);
         let Some(age) = ages.age(status).filter(is_shorter) else {
@@ -121,7 +117,7 @@ async fn check_deletes_nothing(
             order: Order::Ended,
             ..InstanceSearch::all_of(hub)
         };
-        let rest = visit(dashboard.router(), &expired, COUNTED_MAX, |_| count += 1).await?;
+        let rest = visit(api.router(), &expired, COUNTED_MAX, |_| count += 1).await?;
         is_complete &= rest.is_none();
     }
     if count == 0 && is_complete {
@@ -144,7 +140,7 @@ async fn check_deletes_nothing(
 #[utoipa::path(post, path = "/api/v1/hubs", tag = "hubs", request_body = HubCreation,
     responses((status = 201, body = Hub)))]
 pub(super) async fn create(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Body(creation): Body<HubCreation>,
 ) -> Result<(StatusCode, Json<Hub>), Refusal> {
@@ -156,21 +152,15 @@ pub(super) async fn create(
                 .about("name"),
         );
     }
-    if dashboard.hubs().resolve(&name).is_some() {
+    if api.hubs().resolve(&name).is_some() {
         return Err(Refusal::new(
             longhaul_http_types::ErrorCode::AlreadyExists,
             format!("a task hub named {name} already exists"),
         ));
     }
-    need_management(&dashboard, &caller)?;
-    let id = dashboard.hubs().make(name.clone()).await?;
-    let made = hub(
-        &dashboard,
-        &caller,
-        &admin::Work::default(),
-        (id, &name),
-        None,
-    );
+    need_management(&api, &caller)?;
+    let id = api.hubs().make(name.clone()).await?;
+    let made = hub(&api, &caller, &admin::Work::default(), (id, &name), None);
     Ok((StatusCode::CREATED, Json(made)))
 }
 
@@ -178,16 +168,16 @@ pub(super) async fn create(
 #[utoipa::path(delete, path = "/api/v1/hubs/{hub}", tag = "hubs", params(("hub" = String, Path)),
     request_body = Confirmation, responses((status = 204)))]
 pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(name): Path<String>,
     Body(confirmation): Body<Confirmation>,
 ) -> Result<Done, Refusal> {
-    let found = dashboard.hub(&name)?;
+    let found = api.hub(&name)?;
     confirm(&found.name, Some(&confirmation.confirm))?;
     crate::audit::notes().object("delete", format!("task hub {}", found.name));
-    need_management(&dashboard, &caller)?;
-    dashboard.hubs().delete(name_of(&found.name)?).await?;
+    need_management(&api, &caller)?;
+    api.hubs().delete(name_of(&found.name)?).await?;
     Ok(Done)
 }
 
@@ -197,12 +187,12 @@ fn name_of(text: &str) -> Result<HubName, Refusal> {
 
 /// Returns whether a caller who has the right may create and delete task hubs. On a server that is open to all, the right says
 /// nothing about the caller, so the configuration has to allow it, too.
-fn manages(dashboard: &Dashboard, caller: &Permitted) -> bool {
-    caller.is_signed_in() || dashboard.hubs().is_managed()
+fn manages(api: &ApiState, caller: &Permitted) -> bool {
+    caller.is_signed_in() || api.hubs().is_managed()
 }
 
-fn need_management(dashboard: &Dashboard, caller: &Permitted) -> Result<(), Refusal> {
-    if manages(dashboard, caller) {
+fn need_management(api: &ApiState, caller: &Permitted) -> Result<(), Refusal> {
+    if manages(api, caller) {
         return Ok(());
     }
     let message = "only authenticated callers can create and delete task hubs on this server";
@@ -213,12 +203,9 @@ fn need_management(dashboard: &Dashboard, caller: &Permitted) -> Result<(), Refu
 /// Returns the orchestration, activity and entity names in use, for autocompletion.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/names", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Names)))]
-pub(super) async fn names(
-    State(dashboard): State<Dashboard>,
-    Path(hub): Path<String>,
-) -> Answer<Names> {
-    let hub = dashboard.hub(&hub)?;
-    let work = dashboard.work(Some(hub.id)).await?;
+pub(super) async fn names(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Names> {
+    let hub = api.hub(&hub)?;
+    let work = api.work(Some(hub.id)).await?;
     let mut known = Known::default();
     for filters in work
         .streams
@@ -248,10 +235,10 @@ pub(super) async fn names(
         );
     }
     let newest = {
-        let _permit = dashboard.budget().take().await?;
+        let _permit = api.budget().take().await?;
         let wanted = InstanceSearch::all_of(hub.id);
         search(
-            dashboard.router(),
+            api.router(),
             &wanted,
             Direction::Backwards,
             None,
@@ -313,31 +300,31 @@ pub(super) fn confirm(hub: &str, confirmed: Option<&str>) -> Result<(), Refusal>
 }
 
 fn hub(
-    dashboard: &Dashboard,
+    api: &ApiState,
     caller: &Permitted,
     work: &admin::Work,
     (id, name): (HubId, &HubName),
     counts: Option<StatusCounts>,
 ) -> Hub {
-    let settings = dashboard.hubs().settings(name);
+    let settings = api.hubs().settings(name);
     let origin = if settings.has_own_retention {
         "the settings of this task hub"
     } else {
         "[retention] in the configuration"
     };
-    let skipping = dashboard.router().partitions().time_skipping();
+    let skipping = api.router().partitions().time_skipping();
     Hub {
         summary: overview::summary(work, id, name.as_str(), counts),
-        retention: retention(dashboard.hubs().retention(id), origin),
+        retention: retention(api.hubs().retention(id), origin),
         payload_bytes: Some(settings.payload_bytes),
         on_code_mismatch: Some(match settings.on_code_mismatch {
             longhaul_types::OnCodeMismatch::Hold => OnCodeMismatch::Hold,
             longhaul_types::OnCodeMismatch::Fail => OnCodeMismatch::Fail,
         }),
         overrides_on_code_mismatch: settings.has_own_on_code_mismatch.then_some(true),
-        manageable: manages(dashboard, caller),
-        pause: dashboard.queues(id).pause().map(crate::queues::pause),
-        clock: skipping.map(|it| time_skipping::clock(dashboard, it.offset(id))),
+        manageable: manages(api, caller),
+        pause: api.queues(id).pause().map(crate::queues::pause),
+        clock: skipping.map(|it| time_skipping::clock(api, it.offset(id))),
     }
 }
 

@@ -28,7 +28,7 @@ use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render::{self, Cut, payload as cut_payload};
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 use crate::why;
 use crate::wrong_hub;
 
@@ -38,12 +38,8 @@ const CHILDREN_DEFAULT: usize = 200;
 const CHILDREN_MAX: usize = 1_000;
 
 /// Resolves the task hub and the instance id in a path.
-pub(super) fn key(
-    dashboard: &Dashboard,
-    hub: &str,
-    id: &str,
-) -> Result<(Hub, InstanceKey), Refusal> {
-    let hub = dashboard.hub(hub)?;
+pub(super) fn key(api: &ApiState, hub: &str, id: &str) -> Result<(Hub, InstanceKey), Refusal> {
+    let hub = api.hub(hub)?;
     let id = InstanceId::parse(id)
         .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("id"))?;
     let key = InstanceKey::new(hub.id, id);
@@ -60,28 +56,28 @@ pub(super) fn path(hub: &str, id: &str) -> String {
 }
 
 pub(super) async fn view(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     key: &InstanceKey,
 ) -> Result<InstanceView, Refusal> {
-    let view = dashboard.look_up(key).await?;
-    view.ok_or_else(|| dashboard.no_instance(hub, &key.id))
+    let view = api.look_up(key).await?;
+    view.ok_or_else(|| api.no_instance(hub, &key.id))
 }
 
 /// Returns an instance with its payloads and allowed actions.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Orchestration)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Orchestration> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let Some(view) = dashboard.look_up(&key).await? else {
-        return Err(wrong_hub::not_found(&dashboard, &caller, &hub, &key.id).await);
+    let (hub, key) = key(&api, &hub, &id)?;
+    let Some(view) = api.look_up(&key).await? else {
+        return Err(wrong_hub::not_found(&api, &caller, &hub, &key.id).await);
     };
-    let client = dashboard.router().client(&key);
-    let (ancestors, inspection) = tokio::join!(ancestors(&dashboard, &view), client.inspect(&key));
+    let client = api.router().client(&key);
+    let (ancestors, inspection) = tokio::join!(ancestors(&api, &view), client.inspect(&key));
     // Only the numbers of events and a queued suspension come from it, so an error is ignored.
     let inspection = inspection.ok().flatten();
     let path = path(&hub.name, key.id.as_str());
@@ -90,11 +86,11 @@ pub(super) async fn get(
         text.as_ref().map(|text| cut_payload(text, Cut::LONG, href))
     };
     let expires_at = view.completed_at.and_then(|ended| {
-        let age = dashboard.hubs().retention(hub.id).age(view.status)?;
+        let age = api.hubs().retention(hub.id).age(view.status)?;
         Some(render::time(ended + age))
     });
     let status = allowed_actions::status(&view, inspection.as_ref());
-    let mut actions = allowed_actions::of_instance(&dashboard, &view, status);
+    let mut actions = allowed_actions::of_instance(&api, &view, status);
     caller.restrict(&mut actions, &hub.name);
     let late_events = inspection
         .as_ref()
@@ -103,7 +99,7 @@ pub(super) async fn get(
         .as_ref()
         .and_then(|it| Some(it.rewinds.as_ref()?.count));
     let history_events = inspection.map(|it| it.record.history_events);
-    let summary = summary(&dashboard, &view, history_events)
+    let summary = summary(&api, &view, history_events)
         .await
         .unwrap_or_default();
     answer(Orchestration {
@@ -121,14 +117,10 @@ pub(super) async fn get(
         history_events,
         recorded_rewinds,
         late_events,
-        skips_time: dashboard
-            .router()
-            .partitions()
-            .time_skipping()
-            .map(|_| true),
+        skips_time: api.router().partitions().time_skipping().map(|_| true),
         actions,
         cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),
-        row: attention::rows(&dashboard, std::slice::from_ref(&view))
+        row: attention::rows(&api, std::slice::from_ref(&view))
             .await
             .remove(0),
         hub: hub.name,
@@ -141,32 +133,32 @@ const SUMMARISED_EVENTS_MAX: u64 = 2_000;
 const STOPPED_EVENTS_MAX: u64 = 25_000;
 
 async fn summary(
-    dashboard: &Dashboard,
+    api: &ApiState,
     view: &InstanceView,
     events: Option<u64>,
 ) -> Option<history::Summary> {
     let _permit = match (events?, view.status) {
         (1..=SUMMARISED_EVENTS_MAX, _) => None,
         (1..=STOPPED_EVENTS_MAX, Status::Suspended | Status::Terminated) => {
-            Some(dashboard.budget().take().await.ok()?)
+            Some(api.budget().take().await.ok()?)
         }
         _ => return None,
     };
-    let client = dashboard.router().client(&view.key);
+    let client = api.router().client(&view.key);
     let history = client.history(&view.key).await.ok()??;
     let events = history::encoded(history.runs);
     (history.execution == view.execution)
         .then(|| history::Summary::of(events, view.created_at, view.status))
 }
 
-async fn ancestors(dashboard: &Dashboard, view: &InstanceView) -> Vec<Ancestor> {
+async fn ancestors(api: &ApiState, view: &InstanceView) -> Vec<Ancestor> {
     let mut ancestors = Vec::new();
     let mut next = Some(view.clone());
     while let Some(child) = next.take().filter(|_| ancestors.len() < ANCESTORS_MAX)
         && let Some(id) = child.parent.clone()
     {
         let key = InstanceKey::new(view.key.hub, id);
-        let parent = dashboard.look_up(&key).await.ok().flatten();
+        let parent = api.look_up(&key).await.ok().flatten();
         let parent = parent.filter(|it| child.may_be_child_of(it));
         ancestors.push(Ancestor {
             instance_id: key.id.as_str().to_owned(),
@@ -185,11 +177,11 @@ async fn ancestors(dashboard: &Dashboard, view: &InstanceView) -> Vec<Ancestor> 
         ("payload" = String, Path, description = "`input`, `output` or `customStatus`")),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn payload(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, which)): Path<(String, String, String)>,
 ) -> Result<Response, Refusal> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let view = view(&dashboard, &hub, &key).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let view = view(&api, &hub, &key).await?;
     let text = match which.as_str() {
         "input" => view.input,
         "output" => view.output,
@@ -219,14 +211,14 @@ pub(super) fn download(body: impl Into<Body>, name: &str) -> Response {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/why", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Why)))]
 pub(super) async fn why(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Why> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    match why::instance(&dashboard, &hub, key.id.clone()).await {
+    let (hub, key) = key(&api, &hub, &id)?;
+    match why::instance(&api, &hub, key.id.clone()).await {
         Err(refusal) if refusal.code() == ErrorCode::NotFound => {
-            Err(wrong_hub::not_found(&dashboard, &caller, &hub, &key.id).await)
+            Err(wrong_hub::not_found(&api, &caller, &hub, &key.id).await)
         }
         explained => answer(caller.shown(&hub.name, explained?)),
     }
@@ -236,13 +228,13 @@ pub(super) async fn why(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/pending", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Pending)))]
 pub(super) async fn pending(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Pending> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let client = dashboard.router().client(&key);
-    let (inspection, work) = tokio::join!(client.inspect(&key), dashboard.work(Some(hub.id)));
-    let inspection = inspection?.ok_or_else(|| dashboard.no_instance(&hub, &key.id))?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let client = api.router().client(&key);
+    let (inspection, work) = tokio::join!(client.inspect(&key), api.work(Some(hub.id)));
+    let inspection = inspection?.ok_or_else(|| api.no_instance(&hub, &key.id))?;
     let work = work?;
     let turn = inspection.work.as_ref().map(|item_status| PendingItem {
         name: Some(inspection.record.name.to_string()),
@@ -364,11 +356,11 @@ pub(super) struct ChildrenParameters {
     params(("hub" = String, Path), ("id" = String, Path), ChildrenParameters),
     responses((status = 200, body = Page<ChildRow>)))]
 pub(super) async fn children(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChildrenParameters>,
 ) -> Answer<Page<ChildRow>> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let (hub, key) = key(&api, &hub, &id)?;
     let limit = parameters
         .limit
         .unwrap_or(CHILDREN_DEFAULT)
@@ -377,7 +369,7 @@ pub(super) async fn children(
         Some(cursor) => cursor::open(cursor)?.parse().unwrap_or(0),
         None => 0,
     };
-    let (_permit, history) = super::history::read(&dashboard, &hub, &key).await?;
+    let (_permit, history) = super::history::read(&api, &hub, &key).await?;
     let created = history::events(history.runs).filter_map(|event| match event.event_type {
         Some(EventType::SubOrchestrationInstanceCreated(it)) => Some((event.event_id, it)),
         _ => None,
@@ -388,10 +380,10 @@ pub(super) async fn children(
         .next()
         .map(|_| cursor::seal(&(from + limit).to_string()));
     let rows = page.into_iter().map(|(task_id, created)| {
-        let (dashboard, parent) = (&dashboard, &key.id);
+        let (api, parent) = (&api, &key.id);
         let key = InstanceKey::new(hub.id, InstanceId::trusted(created.instance_id.as_str()));
         async move {
-            let view = dashboard.look_up(&key).await.ok().flatten();
+            let view = api.look_up(&key).await.ok().flatten();
             // The ID may belong to another parent's child by now.
             let view = view.filter(|it| it.parent.as_ref() == Some(parent));
             let view = view.as_ref().map(render::row);

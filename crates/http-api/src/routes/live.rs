@@ -24,7 +24,7 @@ use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Maximum number of concurrent event streams on one node.
 pub(crate) const LISTENERS_MAX: usize = 200;
@@ -58,7 +58,7 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/live", tag = "server", params(Parameters),
     responses((status = 200, body = String, content_type = "text/event-stream")))]
 pub(super) async fn live(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Query(parameters): Query<Parameters>,
 ) -> Result<
@@ -73,7 +73,7 @@ pub(super) async fn live(
     if let Some(hub) = &parameters.hub {
         caller.need(Right::Read, hub)?;
     }
-    let hub = parameters.hub.map(|hub| dashboard.hub(&hub)).transpose()?;
+    let hub = parameters.hub.map(|hub| api.hub(&hub)).transpose()?;
     let needed = || {
         Refusal::invalid("the task hub is missing")
             .about("hub")
@@ -86,11 +86,11 @@ pub(super) async fn live(
     let watched = match &parameters.instance {
         Some(id) => {
             let hub = hub.ok_or_else(needed)?;
-            Some(instance::key(&dashboard, &hub.name, id)?.1)
+            Some(instance::key(&api, &hub.name, id)?.1)
         }
         None => None,
     };
-    let permit = dashboard.listeners().clone().try_acquire_owned();
+    let permit = api.listeners().clone().try_acquire_owned();
     let permit = permit.map_err(|_| {
         Refusal::new(
             ErrorCode::TooManyRequests,
@@ -100,12 +100,12 @@ pub(super) async fn live(
     // One event is being sent, and one waits.
     let (events, stream) = mpsc::channel(2);
     let teller = Teller {
-        dashboard: dashboard.clone(),
+        api: api.clone(),
         events,
         _permit: permit,
     };
-    let stopping = dashboard.stopping().clone();
-    let recheck = dashboard.accounts().recheck(caller.caller());
+    let stopping = api.stopping().clone();
+    let recheck = api.accounts().recheck(caller.caller());
     let telling = teller.tell(wants("overview") && caller.observes(), list, watched);
     // The client connects again when the stream ends, and its credential is checked then.
     let telling = async move {
@@ -121,7 +121,7 @@ pub(super) async fn live(
 }
 
 struct Teller {
-    dashboard: Dashboard,
+    api: ApiState,
     events: mpsc::Sender<Result<Event, Infallible>>,
     _permit: OwnedSemaphorePermit,
 }
@@ -133,8 +133,8 @@ impl Teller {
     /// Sends the requested events until the client disconnects.
     async fn tell(self, overview: bool, list: Option<Hub>, watched: Option<InstanceKey>) {
         let hello = LiveHello {
-            as_of: self.dashboard.now(),
-            version: self.dashboard.about().version.clone(),
+            as_of: self.api.now(),
+            version: self.api.about().version.clone(),
         };
         if self.send_event("hello", &hello).await.is_err() {
             return;
@@ -161,9 +161,9 @@ impl Teller {
         loop {
             interval.tick().await;
             // After an error, the next interval tries again.
-            if let Ok((now, health)) = self.dashboard.pulse().await {
+            if let Ok((now, health)) = self.api.pulse().await {
                 let stream = LiveOverview {
-                    as_of: self.dashboard.now(),
+                    as_of: self.api.now(),
                     now,
                     health,
                 };
@@ -180,7 +180,7 @@ impl Teller {
         let mut known = None;
         loop {
             interval.tick().await;
-            let Ok(work) = self.dashboard.work(Some(hub.id)).await else {
+            let Ok(work) = self.api.work(Some(hub.id)).await else {
                 continue;
             };
             // A new partition leader restarts its change counter, so the number of responding partitions is part of the
@@ -189,7 +189,7 @@ impl Teller {
             // The first value is sent, too, because the page may have read its list before the stream started.
             if known.as_ref() != Some(&change) {
                 let stream = ListChanged {
-                    as_of: self.dashboard.now(),
+                    as_of: self.api.now(),
                     change: change.clone(),
                 };
                 self.send_event("list", &stream).await?;
@@ -206,7 +206,7 @@ impl Teller {
         let mut known = None;
         loop {
             interval.tick().await;
-            let Ok(inspection) = self.dashboard.router().client(&key).inspect(&key).await else {
+            let Ok(inspection) = self.api.router().client(&key).inspect(&key).await else {
                 continue;
             };
             let record = inspection.map(|inspection| inspection.record);
@@ -237,7 +237,7 @@ fn every(interval: Duration) -> Interval {
 
 /// Returns the newest figures and the severity of the worst problem.
 pub(crate) async fn pulse(
-    dashboard: &Dashboard,
+    api: &ApiState,
 ) -> Result<
     (
         longhaul_http_types::OverviewPoint,
@@ -245,9 +245,6 @@ pub(crate) async fn pulse(
     ),
     Refusal,
 > {
-    let (now, health) = tokio::join!(
-        overview::newest(dashboard),
-        overview::read_health(dashboard)
-    );
+    let (now, health) = tokio::join!(overview::newest(api), overview::read_health(api));
     Ok((now?, health?.severity))
 }

@@ -39,7 +39,7 @@ use utoipa_axum::routes;
 
 use crate::body::HasPayload;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 pub(crate) use live::{LISTENERS_MAX, pulse};
 
@@ -75,7 +75,7 @@ pub(crate) use live::{LISTENERS_MAX, pulse};
 struct Described;
 
 /// Returns all routes and their OpenAPI description.
-pub(crate) fn all() -> (axum::Router<Dashboard>, utoipa::openapi::OpenApi) {
+pub(crate) fn all() -> (axum::Router<ApiState>, utoipa::openapi::OpenApi) {
     let large = Extension(HasPayload);
     let (routes, mut openapi) = OpenApiRouter::with_openapi(Described::openapi())
         .routes(routes!(about::about))
@@ -217,7 +217,7 @@ fn describe_responses(responses: &mut Responses) {
 }
 
 /// Returns the route `/openapi.json`.
-pub(crate) fn description(openapi: utoipa::openapi::OpenApi) -> axum::Router<Dashboard> {
+pub(crate) fn description(openapi: utoipa::openapi::OpenApi) -> axum::Router<ApiState> {
     let answer = move || {
         let openapi = openapi.clone();
         async move { Json(openapi) }

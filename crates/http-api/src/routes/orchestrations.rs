@@ -27,7 +27,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::search::{self, search};
-use crate::state::{Dashboard, to_hub};
+use crate::state::{ApiState, to_hub};
 use crate::unmatched::{self, Report};
 
 const LIMIT_DEFAULT: usize = 50;
@@ -61,17 +61,17 @@ pub(super) struct Parameters {
 /// # Errors
 /// `permission_denied`, if the matches would reveal data that the caller cannot read.
 pub(super) fn filter(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (caller, hub): (&Permitted, &str),
     text: Option<&str>,
     root: Option<bool>,
     zone_name: Option<&str>,
 ) -> Result<Filter, Refusal> {
     let clock = Clock {
-        now: dashboard.now(),
+        now: api.now(),
         zone: zone(zone_name)?,
     };
-    let aliases = CauseAliases::of_cluster(dashboard);
+    let aliases = CauseAliases::of_cluster(api);
     let filter = Filter::parse_with(text.unwrap_or_default(), &clock, Some(aliases))?;
     if filter.searches_payloads() {
         let hint = "leave out the terms that search payloads or errors; `longhaul instance causes` prints filters that you can use";
@@ -94,25 +94,25 @@ pub(super) fn zone(name: Option<&str>) -> Result<Zone, Refusal> {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations", tag = "orchestrations",
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Orchestrations)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Orchestrations> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let age = parameters.age.filter(|_| parameters.cursor.is_none());
     let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
-    let filter = filter(&dashboard, (&caller, &hub.name), q, parameters.root, zone)?;
-    let found = find(&dashboard, hub.id, filter, parameters);
-    let lists = dashboard.lists();
+    let filter = filter(&api, (&caller, &hub.name), q, parameters.root, zone)?;
+    let found = find(&api, hub.id, filter, parameters);
+    let lists = api.lists();
     let mut page = lists.get_for((hub.id, asked), age, found).await?;
     page.items = caller.shown(&hub.name, page.items);
     answer(page)
 }
 
 async fn find(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     filter: Filter,
     parameters: Parameters,
@@ -123,12 +123,12 @@ async fn find(
         .limit
         .unwrap_or(LIMIT_DEFAULT)
         .clamp(1, LIMIT_MAX);
-    let as_of = dashboard.now();
+    let as_of = api.now();
     let wanted = filter.wanted(hub);
     if let Some(id) = filter.only() {
-        let found = search::only(dashboard.router(), id, &wanted).await?;
+        let found = search::only(api.router(), id, &wanted).await?;
         return Ok(Orchestrations {
-            items: attention::rows(dashboard, found.as_slice()).await,
+            items: attention::rows(api, found.as_slice()).await,
             next: None,
             as_of,
             searched_to: None,
@@ -141,15 +141,15 @@ async fn find(
         .as_deref()
         .map(cursor::position)
         .transpose()?;
-    let _permit = dashboard.budget().take().await?;
-    let found = search(dashboard.router(), &wanted, direction, beyond, limit).await?;
+    let _permit = api.budget().take().await?;
+    let found = search(api.router(), &wanted, direction, beyond, limit).await?;
     let mut terms = filter.terms.clone();
     if parameters.cursor.is_none() {
-        let (router, report) = (dashboard.router(), Report::Misspelled);
+        let (router, report) = (api.router(), Report::Misspelled);
         unmatched::check(router, (hub, &filter), &found.views, report, &mut terms).await;
     }
     Ok(Orchestrations {
-        items: attention::rows(dashboard, &found.views).await,
+        items: attention::rows(api, &found.views).await,
         next: found.next.as_ref().map(cursor::of_position),
         as_of,
         searched_to: found.next.map(|next| render::time(next.at)),
@@ -205,22 +205,21 @@ pub(super) struct Counts {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/counts", tag = "orchestrations",
     params(("hub" = String, Path)), responses((status = 200, body = StatusCounts)))]
 pub(super) async fn counts(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
 ) -> Answer<Counts> {
-    let id = dashboard.hub(&hub)?.id;
-    let by_status = dashboard.counts(id).await?;
+    let id = api.hub(&hub)?.id;
+    let by_status = api.counts(id).await?;
     let key = InstanceKey::new(id, InstanceId::trusted(COUNTS));
     let mut instance = None;
     // Reading a missing instance would also look for it in other task hubs.
-    if dashboard.look_up(&key).await?.is_some() {
-        instance =
-            match instance::get(State(dashboard), caller, Path((hub, COUNTS.to_owned()))).await {
-                Ok(Json(instance)) => Some(instance),
-                Err(refusal) if refusal.code() == ErrorCode::NotFound => None,
-                Err(refusal) => return Err(refusal),
-            };
+    if api.look_up(&key).await?.is_some() {
+        instance = match instance::get(State(api), caller, Path((hub, COUNTS.to_owned()))).await {
+            Ok(Json(instance)) => Some(instance),
+            Err(refusal) if refusal.code() == ErrorCode::NotFound => None,
+            Err(refusal) => return Err(refusal),
+        };
     }
     answer(Counts {
         by_status,
@@ -233,7 +232,7 @@ pub(super) async fn counts(
     params(("hub" = String, Path)), request_body = StartRequest,
     responses((status = 201, body = InstanceRef, headers(("location" = String)))))]
 pub(super) async fn start(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
     trace: CallerTrace,
@@ -259,10 +258,7 @@ pub(super) async fn start(
         parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
     };
-    let started = dashboard
-        .calls()
-        .start_instance(to_hub(&hub, request)?)
-        .await;
+    let started = api.calls().start_instance(to_hub(&hub, request)?).await;
     let started = started.map_err(|status| {
         Refusal::of_start(
             status,

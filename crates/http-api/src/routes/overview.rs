@@ -24,7 +24,7 @@ use crate::permissions::Permitted;
 use crate::recent_failures;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Length of a step in seconds, and the longest period in minutes for which it is used.
 const SHORT: (u32, u32) = (5, 60);
@@ -53,14 +53,14 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/overview", tag = "server", params(Parameters),
     responses((status = 200, body = Overview)))]
 pub(super) async fn overview(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Query(parameters): Query<Parameters>,
 ) -> Answer<Overview> {
     if let Some(hub) = &parameters.hub {
         caller.need_figures(hub)?;
     }
-    let hub = parameters.hub.map(|hub| dashboard.hub(&hub)).transpose()?;
+    let hub = parameters.hub.map(|hub| api.hub(&hub)).transpose()?;
     let minutes = parameters
         .minutes
         .unwrap_or(MINUTES_DEFAULT)
@@ -68,22 +68,22 @@ pub(super) async fn overview(
     let mut overview = match hub {
         None if !caller.observes() => {
             // Figures of all task hubs together would tell about those that the caller may not see.
-            let hubs = all_hubs(&dashboard).filter(|hub| caller.sees(&hub.name));
-            find(&dashboard, Some(hubs.take(HUBS_MAX).collect()), minutes).await?
+            let hubs = all_hubs(&api).filter(|hub| caller.sees(&hub.name));
+            find(&api, Some(hubs.take(HUBS_MAX).collect()), minutes).await?
         }
         hub => {
             let id = hub.as_ref().map(|hub| hub.id);
-            let found = find(&dashboard, hub.map(|hub| vec![hub]), minutes);
-            let shared = dashboard.overviews().get((id, minutes), AGE, found);
+            let found = find(&api, hub.map(|hub| vec![hub]), minutes);
+            let shared = api.overviews().get((id, minutes), AGE, found);
             shared.await?
         }
     };
-    caller.hide_payloads(&mut overview, &CauseAliases::of_cluster(&dashboard));
+    caller.hide_payloads(&mut overview, &CauseAliases::of_cluster(&api));
     answer(overview)
 }
 
-fn all_hubs(dashboard: &Dashboard) -> impl Iterator<Item = Hub> {
-    let hubs = dashboard.hubs().list().into_iter();
+fn all_hubs(api: &ApiState) -> impl Iterator<Item = Hub> {
+    let hubs = api.hubs().list().into_iter();
     hubs.map(|(id, name)| Hub {
         id,
         name: name.as_str().to_owned(),
@@ -97,24 +97,19 @@ pub(super) fn steps_of(minutes: u32) -> (u32, u32) {
 }
 
 /// Returns the overview of some task hubs, or of all.
-async fn find(
-    dashboard: &Dashboard,
-    hubs: Option<Vec<Hub>>,
-    minutes: u32,
-) -> Result<Overview, Refusal> {
+async fn find(api: &ApiState, hubs: Option<Vec<Hub>>, minutes: u32) -> Result<Overview, Refusal> {
     let (step_seconds, steps) = steps_of(minutes);
     let shown: Vec<Hub> = match &hubs {
         Some(hubs) => hubs.clone(),
-        None => all_hubs(dashboard).take(HUBS_MAX).collect(),
+        None => all_hubs(api).take(HUBS_MAX).collect(),
     };
     let ids: Option<Vec<HubId>> = hubs.map(|hubs| hubs.iter().map(|hub| hub.id).collect());
     let histories = async {
         let Some(ids) = &ids else {
-            return history(dashboard, None, step_seconds, steps, true).await;
+            return history(api, None, step_seconds, steps, true).await;
         };
         let histories = ids.iter();
-        let histories =
-            histories.map(|id| history(dashboard, Some(*id), step_seconds, steps, true));
+        let histories = histories.map(|id| history(api, Some(*id), step_seconds, steps, true));
         Ok(together(try_join_all(histories).await?))
     };
     let only = match ids.as_deref() {
@@ -123,10 +118,10 @@ async fn find(
     };
     let (history, work, health, causes, flagged) = tokio::join!(
         histories,
-        dashboard.work(only),
-        read_health(dashboard),
-        recent_failures::causes(dashboard, &shown, minutes),
-        dashboard.router().attention(only),
+        api.work(only),
+        read_health(api),
+        recent_failures::causes(api, &shown, minutes),
+        api.router().attention(only),
     );
     let (history, mut work) = (history?, work?);
     if let Some(ids) = &ids {
@@ -135,9 +130,9 @@ async fn find(
         work.waiting.retain(|it| is_shown(it.hub_id));
         work.streams.retain(|it| is_shown(it.hub_id));
     }
-    let now = dashboard.now();
+    let now = api.now();
     let last = now.parts().0.unsigned_abs() / u64::from(step_seconds);
-    let names = names(dashboard);
+    let names = names(api);
     let begin = Time::new(now.parts().0 - i64::from(minutes) * 60, 0);
     let known_since = render::from_milliseconds(history.known_since_ms);
     Ok(Overview {
@@ -157,19 +152,19 @@ async fn find(
         })),
         known_since: known_since.filter(|since| *since > begin),
         oldest: oldest(&work, &names),
-        hubs: summaries(dashboard, &work, ids.as_deref()).await,
+        hubs: summaries(api, &work, ids.as_deref()).await,
         names: history.names.map(|it| by_name(it.names, &names)),
     })
 }
 
 /// Returns the cluster's health findings.
 #[utoipa::path(get, path = "/api/v1/health", tag = "server", responses((status = 200, body = Health)))]
-pub(super) async fn health(State(dashboard): State<Dashboard>) -> Answer<Health> {
-    answer(read_health(&dashboard).await?)
+pub(super) async fn health(State(api): State<ApiState>) -> Answer<Health> {
+    answer(read_health(&api).await?)
 }
 
-pub(super) async fn read_health(dashboard: &Dashboard) -> Result<Health, Refusal> {
-    let report = dashboard.admin().health().await?;
+pub(super) async fn read_health(api: &ApiState) -> Result<Health, Refusal> {
+    let report = api.admin().health().await?;
     Ok(findings(report.findings))
 }
 
@@ -202,15 +197,15 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
 }
 
 /// Returns the newest figures of all task hubs.
-pub(super) async fn newest(dashboard: &Dashboard) -> Result<OverviewPoint, Refusal> {
+pub(super) async fn newest(api: &ApiState) -> Result<OverviewPoint, Refusal> {
     let (step_seconds, _) = SHORT;
-    let history = history(dashboard, None, step_seconds, 1, false).await?;
+    let history = history(api, None, step_seconds, 1, false).await?;
     let last = history.steps.last();
     Ok(last.map_or_else(OverviewPoint::default, |step| point(step, step_seconds)))
 }
 
 async fn history(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: Option<HubId>,
     step_seconds: u32,
     steps: u32,
@@ -223,7 +218,7 @@ async fn history(
         names,
         queues: false,
     };
-    Ok(dashboard.admin().time_series(request).await?)
+    Ok(api.admin().time_series(request).await?)
 }
 
 /// Adds up the figures of several task hubs.
@@ -271,22 +266,18 @@ fn together(histories: Vec<admin::Course>) -> admin::Course {
     }
 }
 
-fn names(dashboard: &Dashboard) -> BTreeMap<u32, String> {
-    let hubs = dashboard.hubs().list().into_iter();
+fn names(api: &ApiState) -> BTreeMap<u32, String> {
+    let hubs = api.hubs().list().into_iter();
     hubs.map(|(id, name)| (id.0, name.as_str().to_owned()))
         .collect()
 }
 
 /// Summarizes instances, backlog and workers by task hub.
-async fn summaries(
-    dashboard: &Dashboard,
-    work: &admin::Work,
-    only: Option<&[HubId]>,
-) -> Vec<HubSummary> {
-    let mut hubs = dashboard.hubs().list();
+async fn summaries(api: &ApiState, work: &admin::Work, only: Option<&[HubId]>) -> Vec<HubSummary> {
+    let mut hubs = api.hubs().list();
     hubs.retain(|(id, _)| only.is_none_or(|only| only.contains(id)));
     let ids: Vec<HubId> = hubs.iter().map(|(id, _)| *id).collect();
-    let mut counts = dashboard.counts_of(&ids).await;
+    let mut counts = api.counts_of(&ids).await;
     hubs.iter()
         .map(|(id, name)| summary(work, *id, name.as_str(), counts.remove(id)))
         .collect()

@@ -18,7 +18,7 @@ use crate::history::{self, Context};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render::{self, Cut};
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Maximum number of names in [`PastRewind::steps`].
 const NAMES_MAX: usize = 50;
@@ -27,14 +27,14 @@ const NAMES_MAX: usize = 50;
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewinds", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = PastRewinds)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<PastRewinds> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let _permit = dashboard.budget().take().await?;
-    let client = dashboard.router().client(&key);
+    let (hub, key) = key(&api, &hub, &id)?;
+    let _permit = api.budget().take().await?;
+    let client = api.router().client(&key);
     let inspection = client.inspect(&key).await?;
-    let inspection = inspection.ok_or_else(|| dashboard.no_instance(&hub, &key.id))?;
+    let inspection = inspection.ok_or_else(|| api.no_instance(&hub, &key.id))?;
     let rewinds = inspection.rewinds.unwrap_or_default();
     let (mut items, mut dropped) = (Vec::new(), rewinds.count);
     for record in &rewinds.kept {
@@ -51,13 +51,13 @@ pub(super) async fn list(
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), Parameters),
     responses((status = 200, body = History)))]
 pub(super) async fn page(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, number)): Path<(String, String, u32)>,
     Query(parameters): Query<Parameters>,
 ) -> Answer<History> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
-    page_of(&dashboard, events, &path(&hub, &key, number), &parameters)
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, events) = read(&api, &hub, &key, number).await?;
+    page_of(&api, events, &path(&hub, &key, number), &parameters)
 }
 
 /// Downloads the full payload of an event that a rewind removed.
@@ -65,11 +65,11 @@ pub(super) async fn page(
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path), ("index" = usize, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn payload(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, number, index)): Path<(String, String, u32, usize)>,
 ) -> Result<Response, Refusal> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, events) = read(&api, &hub, &key, number).await?;
     payload_of(events, &key, index)
 }
 
@@ -78,28 +78,28 @@ pub(super) async fn payload(
     params(("hub" = String, Path), ("id" = String, Path), ("number" = u32, Path)),
     responses((status = 200, body = String, content_type = "text/plain")))]
 pub(super) async fn export(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, number)): Path<(String, String, u32)>,
 ) -> Result<Response, Refusal> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, events) = read(&dashboard, &hub, &key, number).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, events) = read(&api, &hub, &key, number).await?;
     let path = path(&hub, &key, number);
     Ok(export_of(events, &key, path, &format!("rewind-{number}")))
 }
 
 /// Reads the events that a rewind removed. The caller must hold the permit while it processes them.
 async fn read<'a>(
-    dashboard: &'a Dashboard,
+    api: &'a ApiState,
     hub: &Hub,
     key: &InstanceKey,
     number: u32,
 ) -> Result<(SemaphorePermit<'a>, CommittedHistory), Refusal> {
-    let permit = dashboard.budget().take().await?;
-    let client = dashboard.router().client(key);
+    let permit = api.budget().take().await?;
+    let client = api.router().client(key);
     if let Some(events) = client.removed_events(key, number).await? {
         return Ok((permit, events));
     }
-    instance::view(dashboard, hub, key).await?;
+    instance::view(api, hub, key).await?;
     let message = format!("rewind {number} of {} is not on record", key.id);
     Err(Refusal::not_found(message).hint(phrase!(
         "rewinds are numbered from 1, and an instance keeps its last {count}, up to {size} MiB",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use longhaul_http_types::{
-    self as api, PauseRequest, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenants,
+    self as types, PauseRequest, QueueSettings, Queues, QueuesChanged, QueuesRequest, Tenants,
 };
 use longhaul_limiter::{Change, Definition, HubQueues, Pause, Queue, QueueName, queue_name};
 use serde::Deserialize;
@@ -18,7 +18,7 @@ use crate::json::{Body, Query};
 use crate::queues::series::{Past, unit_seconds};
 use crate::queues::{self, Decision, Mode, QueueFacts, pauses, settings};
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Maximum number of tenants in a list.
 const TENANTS_MAX: usize = 100;
@@ -47,24 +47,18 @@ impl ChangeParameters {
 /// Lists the task queues of a task hub.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
     responses((status = 200, body = Queues)))]
-pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
-    Path(hub): Path<String>,
-) -> Answer<Queues> {
-    let hub = dashboard.hub(&hub)?;
-    let (work, queues) = (
-        dashboard.work(Some(hub.id)).await?,
-        dashboard.queues(hub.id),
-    );
+pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Queues> {
+    let hub = api.hub(&hub)?;
+    let (work, queues) = (api.work(Some(hub.id)).await?, api.queues(hub.id));
     let facts = QueueFacts {
         hub: hub.id,
         queues: &queues,
         work: &work,
     };
-    let partitions = 0..u32::from(dashboard.partition_count());
+    let partitions = 0..u32::from(api.partition_count());
     answer(Queues {
-        as_of: dashboard.now(),
-        items: shown(&dashboard, &facts, queues.all().map(|it| &**it).collect()).await?,
+        as_of: api.now(),
+        items: shown(&api, &facts, queues.all().map(|it| &**it).collect()).await?,
         hub_pause: queues.pause().map(queues::pause),
         unreachable_partitions: partitions
             .filter(|it| !work.partitions.contains(it))
@@ -76,12 +70,12 @@ pub(super) async fn list(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path), ChangeParameters),
     request_body = QueuesRequest, responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn apply(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<ChangeParameters>,
     Body(request): Body<QueuesRequest>,
 ) -> Answer<QueuesChanged> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let (mode, action) = if request.dry_run {
         (Mode::DryRun, "check")
     } else if request.prune_paused && parameters.keep_pauses.is_none() {
@@ -142,28 +136,25 @@ pub(super) async fn apply(
             spared,
         })
     };
-    answer(queues::change(&dashboard, &hub, mode, decide).await?)
+    answer(queues::change(&api, &hub, mode, decide).await?)
 }
 
 /// Returns a task queue.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
-    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = api::Queue)))]
+    params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = types::Queue)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
-) -> Answer<api::Queue> {
-    let hub = dashboard.hub(&hub)?;
-    let (work, queues) = (
-        dashboard.work(Some(hub.id)).await?,
-        dashboard.queues(hub.id),
-    );
+) -> Answer<types::Queue> {
+    let hub = api.hub(&hub)?;
+    let (work, queues) = (api.work(Some(hub.id)).await?, api.queues(hub.id));
     let facts = QueueFacts {
         hub: hub.id,
         queues: &queues,
         work: &work,
     };
     answer(
-        shown(&dashboard, &facts, vec![find(&queues, &hub, &name)?])
+        shown(&api, &facts, vec![find(&queues, &hub, &name)?])
             .await?
             .remove(0),
     )
@@ -171,15 +162,15 @@ pub(super) async fn get(
 
 /// Converts task queues, each with the rate over its own unit.
 async fn shown(
-    dashboard: &Dashboard,
+    api: &ApiState,
     facts: &QueueFacts<'_>,
     queues: Vec<&Queue>,
-) -> Result<Vec<api::Queue>, Refusal> {
+) -> Result<Vec<types::Queue>, Refusal> {
     let longest = queues.iter().map(|it| unit_seconds(&it.definition)).max();
     let past = match longest.filter(|seconds| *seconds > 1) {
         Some(seconds) => {
             let (step_seconds, steps) = steps_of(seconds / 60);
-            Some(Past::read(dashboard, facts.hub, step_seconds, steps).await?)
+            Some(Past::read(api, facts.hub, step_seconds, steps).await?)
         }
         None => None,
     };
@@ -203,14 +194,14 @@ pub(super) struct SeriesParameters {
 /// Returns a task queue's metrics over time. Nodes keep these metrics in memory, so data from
 /// stopped nodes is missing.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues/{name}/series", tag = "queues",
-    params(("hub" = String, Path), ("name" = String, Path), SeriesParameters), responses((status = 200, body = api::QueueSeries)))]
+    params(("hub" = String, Path), ("name" = String, Path), SeriesParameters), responses((status = 200, body = types::QueueSeries)))]
 pub(super) async fn series(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
     Query(SeriesParameters { minutes }): Query<SeriesParameters>,
-) -> Answer<api::QueueSeries> {
-    let hub = dashboard.hub(&hub)?;
-    let queues = dashboard.queues(hub.id);
+) -> Answer<types::QueueSeries> {
+    let hub = api.hub(&hub)?;
+    let queues = api.queues(hub.id);
     let queue = find(&queues, &hub, &name)?;
     let (minutes, unit) = (
         minutes.unwrap_or(MINUTES_DEFAULT).clamp(1, 360),
@@ -218,7 +209,7 @@ pub(super) async fn series(
     );
     // The rate of the first step needs the unit before it.
     let (step_seconds, steps) = steps_of(minutes + unit / 60);
-    let past = Past::read(&dashboard, hub.id, step_seconds, steps).await?;
+    let past = Past::read(&api, hub.id, step_seconds, steps).await?;
     answer(past.series(&queue.name, unit, minutes * 60 / step_seconds))
 }
 
@@ -227,12 +218,12 @@ pub(super) async fn series(
     params(("hub" = String, Path), ("name" = String, Path), ChangeParameters), request_body = QueueSettings,
     responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn set(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
     Body(patch): Body<Map<String, Value>>,
 ) -> Answer<QueuesChanged> {
-    let (hub, name, patch) = (dashboard.hub(&hub)?, name_of(&name)?, Value::Object(patch));
+    let (hub, name, patch) = (api.hub(&hub)?, name_of(&name)?, Value::Object(patch));
     crate::audit::notes().object("change", format!("task queue {name}: {patch}"));
     let decide = |before: &HubQueues| {
         let definition = before
@@ -244,21 +235,18 @@ pub(super) async fn set(
             Some(settings::patched(&definition, &patch)?),
         ))
     };
-    answer(queues::change(&dashboard, &hub, parameters.mode(), decide).await?)
+    answer(queues::change(&api, &hub, parameters.mode(), decide).await?)
 }
 
 /// Deletes a task queue. From then on, its work is dispatched without the queue's limits.
 #[utoipa::path(delete, path = "/api/v1/hubs/{hub}/queues/{name}", tag = "queues",
     params(("hub" = String, Path), ("name" = String, Path), ChangeParameters), responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, parameters.mode(), ("delete", ""), |_| {
-        None
-    })
-    .await
+    change_existing(&api, path, parameters.mode(), ("delete", ""), |_| None).await
 }
 
 /// Stops dispatching work from a task queue. Work already running on workers continues.
@@ -266,35 +254,28 @@ pub(super) async fn delete(
     params(("hub" = String, Path), ("name" = String, Path)), request_body = PauseRequest,
     responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn pause(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
     Body(request): Body<PauseRequest>,
 ) -> Answer<QueuesChanged> {
-    let pause = new_pause(&dashboard, request)?;
+    let pause = new_pause(&api, request)?;
     let action = |it: Definition| {
         Some(Definition {
             pause: Some(continued(it.pause.as_ref(), &pause)),
             ..it
         })
     };
-    change_existing(
-        &dashboard,
-        path,
-        Mode::Store,
-        ("pause", &because(&pause)),
-        action,
-    )
-    .await
+    change_existing(&api, path, Mode::Store, ("pause", &because(&pause)), action).await
 }
 
 /// Resumes a paused task queue.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/queues/{name}/resume", tag = "queues",
     params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn resume(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
 ) -> Answer<QueuesChanged> {
-    change_existing(&dashboard, path, Mode::Store, ("resume", ""), |it| {
+    change_existing(&api, path, Mode::Store, ("resume", ""), |it| {
         Some(Definition { pause: None, ..it })
     })
     .await
@@ -304,18 +285,18 @@ pub(super) async fn resume(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues/{name}/tenants", tag = "queues",
     params(("hub" = String, Path), ("name" = String, Path)), responses((status = 200, body = Tenants)))]
 pub(super) async fn tenants(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
 ) -> Answer<Tenants> {
-    let hub = dashboard.hub(&hub)?;
-    let queue = find(&dashboard.queues(hub.id), &hub, &name)?.clone();
-    let _permit = dashboard.budget().take().await?;
-    let mut all = queues::tenants(&dashboard, hub.id, &queue.name, None).await?;
+    let hub = api.hub(&hub)?;
+    let queue = find(&api.queues(hub.id), &hub, &name)?.clone();
+    let _permit = api.budget().take().await?;
+    let mut all = queues::tenants(&api, hub.id, &queue.name, None).await?;
     all.sort_by_key(|(_, it)| Reverse((it.waiting, it.running, it.instances)));
     let items = all
         .iter()
         .take(TENANTS_MAX)
-        .map(|(name, figures)| api::Tenant {
+        .map(|(name, figures)| types::Tenant {
             name: name.to_string(),
             settings: settings::of_tenant(
                 Some(queue.definition.weight_of(name)),
@@ -336,11 +317,11 @@ pub(super) async fn tenants(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/pause", tag = "queues", params(("hub" = String, Path)),
     request_body = PauseRequest, responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn pause_hub(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(request): Body<PauseRequest>,
 ) -> Answer<QueuesChanged> {
-    let (hub, pause) = (dashboard.hub(&hub)?, new_pause(&dashboard, request)?);
+    let (hub, pause) = (api.hub(&hub)?, new_pause(&api, request)?);
     crate::audit::notes().object("pause", format!("task hub {}{}", hub.name, because(&pause)));
     let decide = |before: &HubQueues| {
         Ok(Change {
@@ -348,17 +329,17 @@ pub(super) async fn pause_hub(
             ..Change::default()
         })
     };
-    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+    answer(queues::change(&api, &hub, Mode::Store, decide).await?)
 }
 
 /// Resumes a paused task hub.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/resume", tag = "queues", params(("hub" = String, Path)),
     responses((status = 200, body = QueuesChanged)))]
 pub(super) async fn resume_hub(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
 ) -> Answer<QueuesChanged> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     crate::audit::notes().object("resume", format!("task hub {}", hub.name));
     let decide = |_: &HubQueues| {
         Ok(Change {
@@ -366,23 +347,23 @@ pub(super) async fn resume_hub(
             ..Change::default()
         })
     };
-    answer(queues::change(&dashboard, &hub, Mode::Store, decide).await?)
+    answer(queues::change(&api, &hub, Mode::Store, decide).await?)
 }
 
 async fn change_existing(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, name): (String, String),
     mode: Mode,
     (action, reason): (&'static str, &str),
     change: impl Fn(Definition) -> Option<Definition>,
 ) -> Answer<QueuesChanged> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     crate::audit::notes().object(action, format!("task queue {name}{reason}"));
     let decide = |before: &HubQueues| {
         let queue = find(before, &hub, &name)?;
         Ok(change_of(&queue.name, change(queue.definition.clone())))
     };
-    answer(queues::change(dashboard, &hub, mode, decide).await?)
+    answer(queues::change(api, &hub, mode, decide).await?)
 }
 
 fn change_of(name: &QueueName, definition: Option<Definition>) -> Change {
@@ -408,7 +389,7 @@ fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queu
     })
 }
 
-fn new_pause(dashboard: &Dashboard, request: PauseRequest) -> Result<Pause, Refusal> {
+fn new_pause(api: &ApiState, request: PauseRequest) -> Result<Pause, Refusal> {
     let reason = request.reason.unwrap_or_default();
     if reason.chars().count() > REASON_MAX {
         return Err(Refusal::invalid(format!(
@@ -417,7 +398,7 @@ fn new_pause(dashboard: &Dashboard, request: PauseRequest) -> Result<Pause, Refu
         .about("reason"));
     }
     Ok(Pause {
-        since: u64::try_from(dashboard.now().milliseconds() / 1_000).unwrap_or(0),
+        since: u64::try_from(api.now().milliseconds() / 1_000).unwrap_or(0),
         reason,
     })
 }

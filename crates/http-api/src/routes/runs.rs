@@ -17,7 +17,7 @@ use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::{self, Wanted};
-use crate::state::Dashboard;
+use crate::state::ApiState;
 use crate::steps::Run;
 
 /// Maximum number of steps in a comparison.
@@ -27,11 +27,11 @@ const STEPS_MAX: usize = 2_000;
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/steps", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Steps)))]
 pub(super) async fn steps(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Steps> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
-    let (_permit, history) = read(&dashboard, &hub, &key).await?;
+    let (hub, key) = key(&api, &hub, &id)?;
+    let (_permit, history) = read(&api, &hub, &key).await?;
     let events = Vec::from_iter(history::encoded(history.runs.clone()));
     let Run {
         mut steps,
@@ -46,7 +46,7 @@ pub(super) async fn steps(
         step.call = calls.get(&step.index).copied();
     }
     answer(Steps {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         execution_id: history.execution.as_str().to_owned(),
         failed_step: failed_step.map(|place| steps[place].index),
         items: steps,
@@ -75,11 +75,11 @@ pub(super) struct PlanParameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/rewind-plan", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path), PlanParameters), responses((status = 200, body = RewindPlan)))]
 pub(super) async fn rewind_plan(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<PlanParameters>,
 ) -> Answer<RewindPlan> {
-    let (hub, key) = key(&dashboard, &hub, &id)?;
+    let (hub, key) = key(&api, &hub, &id)?;
     let wanted = Wanted {
         from: parameters.from,
         call: parameters.call,
@@ -88,10 +88,10 @@ pub(super) async fn rewind_plan(
         only_failed: parameters.only_failed == Some(true),
         reopen: parameters.reopen == Some(true),
     };
-    wanted.check(&dashboard)?;
-    view(&dashboard, &hub, &key).await?;
-    let _permit = dashboard.budget().take().await?;
-    answer(rewinds::plan(&dashboard, (&hub.name, &key), &wanted).await?)
+    wanted.check(&api)?;
+    view(&api, &hub, &key).await?;
+    let _permit = api.budget().take().await?;
+    answer(rewinds::plan(&api, (&hub.name, &key), &wanted).await?)
 }
 
 /// Compares the steps of two instances, to show where a slow or failed run differs from another one.
@@ -99,22 +99,22 @@ pub(super) async fn rewind_plan(
     params(("hub" = String, Path), ("id" = String, Path), ("other" = String, Path)),
     responses((status = 200, body = Comparison)))]
 pub(super) async fn comparison(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id, other)): Path<(String, String, String)>,
 ) -> Answer<Comparison> {
-    let (hub, left) = key(&dashboard, &hub, &id)?;
-    let (_, right) = key(&dashboard, &hub.name, &other)?;
+    let (hub, left) = key(&api, &hub, &id)?;
+    let (_, right) = key(&api, &hub.name, &other)?;
     if left == right {
         return Err(Refusal::invalid("an instance cannot be compared with itself").about("other"));
     }
     let (view_left, view_right) = (
-        view(&dashboard, &hub, &left).await?,
-        view(&dashboard, &hub, &right).await?,
+        view(&api, &hub, &left).await?,
+        view(&api, &hub, &right).await?,
     );
     // One permit for both histories, so that two requests cannot wait for each other's second one.
-    let (_permit, history_left) = read(&dashboard, &hub, &left).await?;
-    let history_right = dashboard.router().client(&right).history(&right).await?;
-    let history_right = history_right.ok_or_else(|| dashboard.no_instance(&hub, &right.id))?;
+    let (_permit, history_left) = read(&api, &hub, &left).await?;
+    let history_right = api.router().client(&right).history(&right).await?;
+    let history_right = history_right.ok_or_else(|| api.no_instance(&hub, &right.id))?;
     let mut steps = compare(
         history::timed_events(history_left.runs),
         history::timed_events(history_right.runs),
@@ -123,7 +123,7 @@ pub(super) async fn comparison(
     let more = steps.len().saturating_sub(STEPS_MAX);
     steps.truncate(STEPS_MAX);
     answer(Comparison {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         left: render::row(&view_left),
         right: render::row(&view_right),
         steps,

@@ -30,7 +30,7 @@ use crate::schedule::operations::{self, Change, Operation};
 use crate::schedule::outcome::Prepared;
 use crate::schedule::runs::{self, Extent};
 use crate::schedule::{self, validation, workers};
-use crate::state::{Dashboard, Hub, to_hub};
+use crate::state::{ApiState, Hub, to_hub};
 
 const LIMIT_DEFAULT: usize = 100;
 const LIMIT_MAX: usize = 500;
@@ -81,7 +81,7 @@ pub(super) struct PreviewParameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/schedules", tag = "entities",
     params(("hub" = String, Path), Parameters), responses((status = 200, body = Page<Schedule>)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
@@ -94,7 +94,7 @@ pub(super) async fn list(
             .clamp(1, LIMIT_MAX),
         with_runs: parameters.runs == Some(true),
     };
-    let mut page = listing::page(&dashboard, &dashboard.hub(&hub)?, listing).await?;
+    let mut page = listing::page(&api, &api.hub(&hub)?, listing).await?;
     page.items = caller.shown(&hub, page.items);
     answer(page)
 }
@@ -104,23 +104,23 @@ pub(super) async fn list(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/schedules/{id}", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = Schedule)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<Schedule> {
-    let hub = dashboard.hub(&hub)?;
-    let entities = lookup::entities(&dashboard, &hub, &id).await?;
+    let hub = api.hub(&hub)?;
+    let entities = lookup::entities(&api, &hub, &id).await?;
     let found = entities
         .iter()
         .filter_map(|it| Some((it.stored.as_ref()?, it.record.as_ref())));
     let found = Vec::from_iter(found);
     let (stored, record) = *found.first().ok_or_else(|| lookup::not_found(&hub, &id))?;
-    let mut schedule = lookup::describe(&dashboard, &hub, stored, record).await?;
+    let mut schedule = lookup::describe(&api, &hub, stored, record).await?;
     if found.len() > 1 {
         schedule.problems.push(duplicate_id(&id, &hub.name));
     }
-    let _permit = dashboard.budget().take().await?;
-    schedule.runs = Some(runs::recent(&dashboard, hub.id, stored, Extent::Detailed).await?);
+    let _permit = api.budget().take().await?;
+    schedule.runs = Some(runs::recent(&api, hub.id, stored, Extent::Detailed).await?);
     answer(caller.shown(&hub.name, schedule))
 }
 
@@ -128,11 +128,11 @@ pub(super) async fn get(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/cron-preview", tag = "entities",
     params(("hub" = String, Path), PreviewParameters), responses((status = 200, body = CronPreview)))]
 pub(super) async fn preview(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<PreviewParameters>,
 ) -> Answer<CronPreview> {
-    dashboard.hub(&hub)?;
+    api.hub(&hub)?;
     let settings = Settings::default().with(operations::cron_changes(&ScheduleRequest {
         orchestration: Some("any".to_owned()),
         cron: Some(parameters.cron),
@@ -141,7 +141,7 @@ pub(super) async fn preview(
         end_at: parameters.end_at,
         ..ScheduleRequest::default()
     }));
-    let now = dashboard.timestamp().into();
+    let now = api.timestamp().into();
     let expression = settings.validate(now)?;
     check_unambiguous(&settings.cron)?;
     let count = parameters
@@ -163,18 +163,18 @@ pub(super) async fn preview(
     params(("hub" = String, Path), ChangeParameters), request_body = ScheduleRequest,
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn create(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<ChangeParameters>,
     Body(mut request): Body<ScheduleRequest>,
 ) -> Accepted {
-    let hub = dashboard.hub(&hub)?;
-    if request.cron.is_some() && dashboard.router().has(Feature::ScheduleQueues) {
+    let hub = api.hub(&hub)?;
+    if request.cron.is_some() && api.router().has(Feature::ScheduleQueues) {
         request.overlap.get_or_insert(ScheduleOverlap::Queue);
     }
-    let (kind, id) = validation::creation(&request, dashboard.now())?;
+    let (kind, id) = validation::creation(&request, api.now())?;
     audit::notes().instance("create", id);
-    let entities = lookup::entities(&dashboard, &hub, id).await?;
+    let entities = lookup::entities(&api, &hub, id).await?;
     if entities.iter().any(Entity::will_exist) {
         let message = format!("schedule {id} already exists");
         return Err(Refusal::new(ErrorCode::AlreadyExists, message)
@@ -183,14 +183,7 @@ pub(super) async fn create(
     }
     let entity = entities.into_iter().find(|it| it.kind == kind);
     let entity = entity.expect("an ID without @ refers to both kinds");
-    send(
-        &dashboard,
-        &hub,
-        entity,
-        Change::Create(&request),
-        parameters,
-    )
-    .await
+    send(&api, &hub, entity, Change::Create(&request), parameters).await
 }
 
 /// Updates the settings included in the request.
@@ -198,12 +191,12 @@ pub(super) async fn create(
     params(("hub" = String, Path), ("id" = String, Path), ChangeParameters), request_body = ScheduleRequest,
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn update(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
     Body(request): Body<ScheduleRequest>,
 ) -> Accepted {
-    change(&dashboard, &hub, &id, Change::Update(&request), parameters).await
+    change(&api, &hub, &id, Change::Update(&request), parameters).await
 }
 
 /// Pauses a schedule.
@@ -211,11 +204,11 @@ pub(super) async fn update(
     params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn pause(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
 ) -> Accepted {
-    change(&dashboard, &hub, &id, Change::Pause, parameters).await
+    change(&api, &hub, &id, Change::Pause, parameters).await
 }
 
 /// Resumes a paused schedule.
@@ -223,11 +216,11 @@ pub(super) async fn pause(
     params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn resume(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
 ) -> Accepted {
-    change(&dashboard, &hub, &id, Change::Resume, parameters).await
+    change(&api, &hub, &id, Change::Resume, parameters).await
 }
 
 /// Deletes a schedule. Orchestrations that it has started continue.
@@ -235,11 +228,11 @@ pub(super) async fn resume(
     params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
 ) -> Accepted {
-    change(&dashboard, &hub, &id, Change::Delete, parameters).await
+    change(&api, &hub, &id, Change::Delete, parameters).await
 }
 
 /// Starts a schedule's orchestration immediately, even if the schedule is paused. The times of
@@ -247,21 +240,21 @@ pub(super) async fn delete(
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/schedules/{id}/run", tag = "entities",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 200, body = InstanceRef)))]
 pub(super) async fn run(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     trace: CallerTrace,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<InstanceRef> {
-    let hub = dashboard.hub(&hub)?;
-    let entity = lookup::target(&dashboard, &hub, &id).await?;
+    let hub = api.hub(&hub)?;
+    let entity = lookup::target(&api, &hub, &id).await?;
     let start = CreateInstanceRequest {
         parent_trace_context: trace.0,
-        ..start_request(&dashboard, &hub, &entity, &id).await?
+        ..start_request(&api, &hub, &entity, &id).await?
     };
     let instance_id = start.instance_id.clone();
     let start = to_hub(&hub.name, start)?;
-    dashboard.calls().start_instance(start).await?;
+    api.calls().start_instance(start).await?;
     if entity.kind == Kind::Cron
-        && let Err(error) = watch(&dashboard, &hub, &entity, &instance_id).await
+        && let Err(error) = watch(&api, &hub, &entity, &instance_id).await
     {
         let error = error.message();
         tracing::warn!(
@@ -279,12 +272,12 @@ pub(super) async fn run(
     params(("hub" = String, Path), ("id" = String, Path)), request_body = BackfillRequest,
     responses((status = 200, body = Backfilled)))]
 pub(super) async fn backfill(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(request): Body<BackfillRequest>,
 ) -> Answer<Backfilled> {
-    let hub = dashboard.hub(&hub)?;
-    answer(schedule::backfill::queue(&dashboard, &hub, &id, &request).await?)
+    let hub = api.hub(&hub)?;
+    answer(schedule::backfill::queue(&api, &hub, &id, &request).await?)
 }
 
 /// Cancels the runs of backfills that have not started. The schedule lists them as skipped.
@@ -292,16 +285,16 @@ pub(super) async fn backfill(
     params(("hub" = String, Path), ("id" = String, Path), ChangeParameters),
     responses((status = 202, body = InstanceRef), (status = 200, body = ScheduleChange)))]
 pub(super) async fn cancel_backfill(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
 ) -> Accepted {
-    change(&dashboard, &hub, &id, Change::CancelBackfills, parameters).await
+    change(&api, &hub, &id, Change::CancelBackfills, parameters).await
 }
 
 /// Returns the request for the run that the schedule would start itself.
 async fn start_request(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     entity: &Entity,
     name: &str,
@@ -310,7 +303,7 @@ async fn start_request(
         .stored
         .as_ref()
         .ok_or_else(|| lookup::not_found(hub, name))?;
-    let instance_id = manual_run_id(stored.id(), dashboard.now());
+    let instance_id = manual_run_id(stored.id(), api.now());
     match stored.state.clone() {
         schedules::State::Cron(it) => Ok(CreateInstanceRequest {
             instance_id,
@@ -326,7 +319,7 @@ async fn start_request(
             version: it.version,
             input: match it.input {
                 Some(input) => Some(operations::input_of_run(
-                    sdk(dashboard, hub, it.sdk).await?,
+                    sdk(api, hub, it.sdk).await?,
                     input,
                 )),
                 None => None,
@@ -345,12 +338,7 @@ async fn start_request(
 }
 
 /// Tells a cron schedule of a manual run, so that its overlap policy covers the run.
-async fn watch(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    entity: &Entity,
-    run: &str,
-) -> Result<(), Refusal> {
+async fn watch(api: &ApiState, hub: &Hub, entity: &Entity, run: &str) -> Result<(), Refusal> {
     let Operation { name, input, .. } = longhaul_cron::Request::Watch(run.to_owned()).into();
     let signal = SignalEntityRequest {
         instance_id: entity.key.id.as_str().to_owned(),
@@ -363,32 +351,32 @@ async fn watch(
     signal
         .extensions_mut()
         .remove::<longhaul_auth::AuditNotes>();
-    dashboard.calls().signal_entity(signal).await?;
+    api.calls().signal_entity(signal).await?;
     Ok(())
 }
 
 async fn change(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &str,
     id: &str,
     change: Change<'_>,
     parameters: ChangeParameters,
 ) -> Accepted {
-    let hub = dashboard.hub(hub)?;
-    let entity = lookup::target(dashboard, &hub, id).await?;
+    let hub = api.hub(hub)?;
+    let entity = lookup::target(api, &hub, id).await?;
     let actions = entity.queued().actions(entity.stored.as_ref());
     match change {
         Change::Create(request) | Change::Update(request) => {
-            check_update(request, &entity, dashboard.now())?
+            check_update(request, &entity, api.now())?
         }
         Change::Pause => allowed_actions::check(&actions.pause)?,
         Change::Resume => allowed_actions::check(&actions.resume)?,
         Change::Delete => allowed_actions::check(&actions.delete)?,
         Change::Backfill(_) | Change::CancelBackfills => {
-            dashboard.router().require(Feature::ScheduleQueues)?
+            api.router().require(Feature::ScheduleQueues)?
         }
     }
-    send(dashboard, &hub, entity, change, parameters).await
+    send(api, &hub, entity, change, parameters).await
 }
 
 fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result<(), Refusal> {
@@ -412,7 +400,7 @@ fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result
 }
 
 async fn send(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     entity: Entity,
     change: Change<'_>,
@@ -424,9 +412,9 @@ async fn send(
     let operation = match (entity.kind, change) {
         (Kind::Cron, _) => {
             if let Some(settings) = change.settings() {
-                check_limits(dashboard, hub, settings)?;
+                check_limits(api, hub, settings)?;
                 if settings.overlap == Some(ScheduleOverlap::Queue) {
-                    dashboard.router().require(Feature::ScheduleQueues)?;
+                    api.router().require(Feature::ScheduleQueues)?;
                 }
             }
             let lacks_default = matches!(change, Change::Create(it) if it.overlap.is_none());
@@ -439,7 +427,7 @@ async fn send(
         (Kind::Interval, Change::Delete) => change.for_sdk(Sdk::Dotnet, None)?,
         (Kind::Interval, _) => {
             let present = interval(&entity);
-            let sdk = sdk(dashboard, hub, present.and_then(|it| it.sdk)).await?;
+            let sdk = sdk(api, hub, present.and_then(|it| it.sdk)).await?;
             change.for_sdk(sdk, present)?
         }
     };
@@ -449,7 +437,7 @@ async fn send(
         change,
         operation,
     };
-    let outcome = prepared.send(dashboard, wait.min(WAIT_MAX)).await?;
+    let outcome = prepared.send(api, wait.min(WAIT_MAX)).await?;
     if parameters.wait.is_some() {
         return Ok(Json(outcome).into_response());
     }
@@ -458,14 +446,10 @@ async fn send(
 }
 
 /// Applies the limits for starting an instance, because the runs of a cron schedule are not checked again.
-fn check_limits(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    settings: &ScheduleRequest,
-) -> Result<(), Refusal> {
+fn check_limits(api: &ApiState, hub: &Hub, settings: &ScheduleRequest) -> Result<(), Refusal> {
     let limits = longhaul_frontend::Limits {
-        payload_bytes: usize::try_from(dashboard.payload_limit(hub)).unwrap_or(usize::MAX),
-        ..dashboard.settings().limits
+        payload_bytes: usize::try_from(api.payload_limit(hub)).unwrap_or(usize::MAX),
+        ..api.settings().limits
     };
     Ok(limits.check_start(CreateInstanceRequest {
         name: settings.orchestration.clone().unwrap_or_default(),
@@ -483,6 +467,6 @@ fn interval(entity: &Entity) -> Option<&Interval> {
     }
 }
 
-async fn sdk(dashboard: &Dashboard, hub: &Hub, of_state: Option<Sdk>) -> Result<Sdk, Refusal> {
-    workers::sdk(&dashboard.work(Some(hub.id)).await?.streams, of_state)
+async fn sdk(api: &ApiState, hub: &Hub, of_state: Option<Sdk>) -> Result<Sdk, Refusal> {
+    workers::sdk(&api.work(Some(hub.id)).await?.streams, of_state)
 }

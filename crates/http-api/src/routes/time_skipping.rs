@@ -11,7 +11,7 @@ use super::{Answer, Done, answer, instance};
 use crate::json::Body;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 use crate::why::clock::{describe, owner};
 
 /// Default for [`ClockAdvance::timeout`].
@@ -21,11 +21,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/advance", tag = "hubs", params(("hub" = String, Path)),
     request_body = ClockAdvance, responses((status = 200, body = HubClock)))]
 pub(super) async fn advance(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(request): Body<ClockAdvance>,
 ) -> Answer<HubClock> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let by = parse(&request.by, "by")?;
     let limit = request.timeout.as_deref().map(|it| parse(it, "timeout"));
     let limit = limit.transpose()?.unwrap_or(TIMEOUT);
@@ -38,15 +38,15 @@ pub(super) async fn advance(
         humantime::format_duration(by)
     );
     crate::audit::notes().object("advance clock", object);
-    let skipping = enabled(&dashboard)?;
+    let skipping = enabled(&api)?;
     let pace = match request.no_wait {
         true => Pace::Immediate,
         false => Pace::Stepwise,
     };
     let before = skipping.offset(hub.id);
     let advancing = tokio::time::timeout(limit, skipping.advance(hub.id, by, pace));
-    match until_stopped(&dashboard, advancing).await? {
-        Ok(Ok(offset)) => answer(clock(&dashboard, offset)),
+    match until_stopped(&api, advancing).await? {
+        Ok(Ok(offset)) => answer(clock(&api, offset)),
         Ok(Err(error @ AdvanceError::TooFar)) => Err(Refusal::invalid(error.to_string())
             .about("by")
             .hint("use a shorter duration, or another task hub")),
@@ -57,7 +57,7 @@ pub(super) async fn advance(
         }
         Err(_) => {
             let moved = skipping.offset(hub.id).saturating_sub(before);
-            Err(timed_out(&dashboard, &hub, (moved, by), limit))
+            Err(timed_out(&api, &hub, (moved, by), limit))
         }
     }
 }
@@ -66,28 +66,28 @@ pub(super) async fn advance(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/orchestrations/{id}/completion", tag = "orchestrations",
     params(("hub" = String, Path), ("id" = String, Path)), responses((status = 204)))]
 pub(super) async fn completion(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Result<Done, Refusal> {
-    let (hub, key) = instance::key(&dashboard, &hub, &id)?;
-    let skipping = enabled(&dashboard)?;
-    instance::view(&dashboard, &hub, &key).await?;
+    let (hub, key) = instance::key(&api, &hub, &id)?;
+    let skipping = enabled(&api)?;
+    instance::view(&api, &hub, &key).await?;
     let _skipping = skipping.begin_wait(&key);
-    let client = dashboard.router().client(&key);
-    until_stopped(&dashboard, client.wait(&key, WaitFor::Ended)).await??;
+    let client = api.router().client(&key);
+    until_stopped(&api, client.wait(&key, WaitFor::Ended)).await??;
     Ok(Done)
 }
 
 /// Describes a clock that is ahead of the real time by `offset`.
-pub(super) fn clock(dashboard: &Dashboard, offset: Duration) -> HubClock {
+pub(super) fn clock(api: &ApiState, offset: Duration) -> HubClock {
     HubClock {
-        now: render::time(dashboard.timestamp() + offset),
+        now: render::time(api.timestamp() + offset),
         offset_ms: u64::try_from(offset.as_millis()).unwrap_or(u64::MAX),
     }
 }
 
-fn enabled(dashboard: &Dashboard) -> Result<&TimeSkipping, Refusal> {
-    let skipping = dashboard.router().partitions().time_skipping();
+fn enabled(api: &ApiState) -> Result<&TimeSkipping, Refusal> {
+    let skipping = api.router().partitions().time_skipping();
     skipping.ok_or_else(|| {
         Refusal::new(
             ErrorCode::FailedPrecondition,
@@ -101,17 +101,14 @@ fn parse(text: &str, field: &str) -> Result<Duration, Refusal> {
     duration::parse(text).map_err(|invalid| Refusal::invalid(invalid.to_string()).about(field))
 }
 
-async fn until_stopped<T>(
-    dashboard: &Dashboard,
-    waiting: impl Future<Output = T>,
-) -> Result<T, Refusal> {
-    let ended = dashboard.stopping().run_until_cancelled(waiting).await;
+async fn until_stopped<T>(api: &ApiState, waiting: impl Future<Output = T>) -> Result<T, Refusal> {
+    let ended = api.stopping().run_until_cancelled(waiting).await;
     ended.ok_or_else(|| Refusal::new(ErrorCode::Unavailable, "the server is stopping"))
 }
 
 /// Explains an advance that has not ended in time.
 fn timed_out(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     (moved, by): (Duration, Duration),
     limit: Duration,
@@ -119,7 +116,7 @@ fn timed_out(
     let [moved, by, limit] =
         [Duration::from_secs(moved.as_secs()), by, limit].map(humantime::format_duration);
     let mut message = format!("the clock has advanced by {moved} of {by} within {limit}");
-    let obstacle = dashboard.router().partitions().clock_obstacle(hub.id);
+    let obstacle = api.router().partitions().clock_obstacle(hub.id);
     if let Some(obstacle) = &obstacle {
         message += &format!("; at the moment, {}", describe(obstacle).plain());
     }

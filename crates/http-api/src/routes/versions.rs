@@ -11,7 +11,7 @@ use utoipa::IntoParams;
 use super::{Answer, answer};
 use crate::json::Query;
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 use crate::versions;
 
 /// Maximum time for the count of a partition. Without it, the response is incomplete.
@@ -30,27 +30,23 @@ pub(super) struct Parameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/versions", tag = "hubs", params(("hub" = String, Path), Parameters),
     responses((status = 200, body = Versions)))]
 pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(Parameters { name }): Query<Parameters>,
 ) -> Answer<Versions> {
-    let (hub, name) = (dashboard.hub(&hub)?.id, name.as_deref());
+    let (hub, name) = (api.hub(&hub)?.id, name.as_deref());
     if name == Some("") {
         let refusal = Refusal::invalid("the name is empty").about("name");
         return Err(refusal.hint("leave it out to count all orchestrations"));
     }
-    let permit = dashboard.budget().take().await?;
-    let as_of = dashboard.now();
-    let counts = dashboard
-        .router()
-        .all()
-        .into_iter()
-        .map(|client| async move {
-            let counted = tokio::time::timeout(COUNT_TIMEOUT, client.count_open(hub, name));
-            counted.await.ok()?.ok()
-        });
+    let permit = api.budget().take().await?;
+    let as_of = api.now();
+    let counts = api.router().all().into_iter().map(|client| async move {
+        let counted = tokio::time::timeout(COUNT_TIMEOUT, client.count_open(hub, name));
+        counted.await.ok()?.ok()
+    });
     let counts = join_all(counts).await;
     drop(permit);
-    let work = dashboard.work(Some(hub)).await?;
+    let work = api.work(Some(hub)).await?;
     answer(versions::summarize(counts, &work, name, as_of))
 }

@@ -15,20 +15,20 @@ use super::{Answer, answer};
 use crate::json::Query;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Lists queued, leased and delayed work items, grouped by kind, name and version.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/backlog", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Backlog)))]
 pub(super) async fn backlog(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
 ) -> Answer<Backlog> {
-    let hub = dashboard.hub(&hub)?;
-    let work = dashboard.work(Some(hub.id)).await?;
-    let partitions = 0..u32::from(dashboard.partition_count());
+    let hub = api.hub(&hub)?;
+    let work = api.work(Some(hub.id)).await?;
+    let partitions = 0..u32::from(api.partition_count());
     answer(Backlog {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         items: work
             .waiting
             .iter()
@@ -63,7 +63,7 @@ impl LoadParameters {
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/load", tag = "hubs", params(("hub" = String, Path), LoadParameters),
     responses((status = 200, body = Load)))]
 pub(super) async fn load(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(LoadParameters {
         kind,
@@ -73,7 +73,7 @@ pub(super) async fn load(
     }): Query<LoadParameters>,
     Query(mut others): Query<BTreeMap<String, String>>,
 ) -> Answer<Load> {
-    let hub = dashboard.hub(&hub)?;
+    let hub = api.hub(&hub)?;
     let kind = kind.map(render::kind_to_engine);
     let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
     let version = version.map_err(|it| Refusal::invalid(it.to_string()).about("version"))?;
@@ -82,9 +82,9 @@ pub(super) async fn load(
         name,
         version,
     };
-    let work = dashboard.work(Some(hub.id)).await?;
-    let partitions = dashboard.partition_count();
-    let load = longhaul_work_reports::load(&work, partitions, &selected, dashboard.now());
+    let work = api.work(Some(hub.id)).await?;
+    let partitions = api.partition_count();
+    let load = longhaul_work_reports::load(&work, partitions, &selected, api.now());
     let load = load.ok_or_else(|| {
         Refusal::new(
             ErrorCode::Unavailable,

@@ -17,7 +17,7 @@ use longhaul_work_reports::streams::{label, without_placeholders};
 use super::overview::{failing_name, steps_of};
 use super::{Answer, answer};
 use crate::render;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// The period in which failures count, in minutes.
 const FAILURE_MINUTES: u32 = 60;
@@ -28,15 +28,12 @@ const STREAMS_MAX: usize = 16;
 /// Lists the workers of a task hub, on all nodes.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/workers", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Workers)))]
-pub(super) async fn list(
-    State(dashboard): State<Dashboard>,
-    Path(hub): Path<String>,
-) -> Answer<Workers> {
-    let hub = dashboard.hub(&hub)?;
-    let (work, facts) = tokio::join!(dashboard.work(Some(hub.id)), Facts::read(&dashboard, &hub));
+pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Workers> {
+    let hub = api.hub(&hub)?;
+    let (work, facts) = tokio::join!(api.work(Some(hub.id)), Facts::read(&api, &hub));
     let work = work?;
     answer(Workers {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         items: work.streams.iter().map(|it| facts.worker(it)).collect(),
         unreachable_nodes: work.silent_nodes.clone(),
     })
@@ -47,12 +44,11 @@ pub(super) async fn list(
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/workers/{id}", tag = "hubs", params(("hub" = String, Path), ("id" = String, Path)),
     responses((status = 200, body = WorkerDetails)))]
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
 ) -> Answer<WorkerDetails> {
-    let hub = dashboard.hub(&hub)?;
-    let (work, mut facts) =
-        tokio::join!(dashboard.work(Some(hub.id)), Facts::read(&dashboard, &hub));
+    let hub = api.hub(&hub)?;
+    let (work, mut facts) = tokio::join!(api.work(Some(hub.id)), Facts::read(&api, &hub));
     let work = work?;
     let streams = Vec::from_iter(
         work.streams
@@ -64,7 +60,7 @@ pub(super) async fn get(
             node: NodeId(it.node),
             stream: it.number,
         };
-        dashboard.router().leased_to(stream, RUNNING_MAX)
+        api.router().leased_to(stream, RUNNING_MAX)
     });
     let leased: Option<Vec<_>> = join_all(asked).await.into_iter().collect();
     let leased = leased.map(|all| {
@@ -81,7 +77,7 @@ pub(super) async fn get(
         items.collect()
     });
     answer(WorkerDetails {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         streams: streams.iter().map(|it| facts.worker(it)).collect(),
         running,
         failures: facts
@@ -98,7 +94,7 @@ struct Facts {
 }
 
 impl Facts {
-    async fn read(dashboard: &Dashboard, hub: &Hub) -> Self {
+    async fn read(api: &ApiState, hub: &Hub) -> Self {
         // The longer steps are fewer, and only the period matters.
         let (step_seconds, _) = steps_of(u32::MAX);
         let request = admin::GetCourseRequest {
@@ -108,10 +104,8 @@ impl Facts {
             names: false,
             queues: true,
         };
-        let (cluster, course) = tokio::join!(
-            dashboard.admin().cluster(),
-            dashboard.admin().time_series(request)
-        );
+        let (cluster, course) =
+            tokio::join!(api.admin().cluster(), api.admin().time_series(request));
         let failures = course.unwrap_or_default().failing_workers.into_iter();
         Self {
             node_names: cluster

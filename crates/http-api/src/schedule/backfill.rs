@@ -13,7 +13,7 @@ use super::lookup;
 use super::operations::{Change, rounded_up};
 use super::outcome::Prepared;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Number of instances that are looked up concurrently.
 const AT_ONCE: usize = 32;
@@ -23,24 +23,24 @@ const WAIT: Duration = Duration::from_secs(10);
 
 /// Queues the runs, and waits until the schedule has accepted them.
 pub(crate) async fn queue(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     name: &str,
     request: &BackfillRequest,
 ) -> Result<Backfilled, Refusal> {
-    let entity = lookup::target(dashboard, hub, name).await?;
+    let entity = lookup::target(api, hub, name).await?;
     let schedule = match entity.stored.as_ref().map(|it| &it.state) {
         Some(State::Cron(it)) => it,
         Some(State::Interval(_) | State::External) => return Err(needs_cron()),
         None => return Err(lookup::not_found(hub, name)),
     };
-    dashboard.router().require(Feature::ScheduleQueues)?;
+    api.router().require(Feature::ScheduleQueues)?;
     if schedule.paused {
         let message = format!("schedule {name} is paused, so it starts no runs");
         return Err(Refusal::new(ErrorCode::FailedPrecondition, message).hint("resume it first"));
     }
     let to = Second(request.to.unwrap_or(request.from).parts().0);
-    let now = dashboard.timestamp().into();
+    let now = api.timestamp().into();
     let mut backfill = schedule.backfill_of(rounded_up(request.from), to, now)?;
     let mut instance_ids = Vec::new();
     for times in std::mem::take(&mut backfill.to_run).chunks(AT_ONCE) {
@@ -48,7 +48,7 @@ pub(crate) async fn queue(
             .iter()
             .map(|due| InstanceId::trusted(run_id(&schedule.id, *due)));
         let keys = Vec::from_iter(ids.map(|id| InstanceKey::new(hub.id, id)));
-        let found = try_join_all(keys.iter().map(|key| dashboard.look_up(key))).await?;
+        let found = try_join_all(keys.iter().map(|key| api.look_up(key))).await?;
         for (due, run) in times.iter().zip(found) {
             if run.is_some() {
                 backfill.covered.push(*due);
@@ -68,7 +68,7 @@ pub(crate) async fn queue(
         change,
         operation: change.for_cron(),
     };
-    let sent = prepared.send(dashboard, WAIT).await?;
+    let sent = prepared.send(api, WAIT).await?;
     let reason = sent.reason.unwrap_or_default();
     match sent.outcome {
         ScheduleOutcome::Applied => Ok(Backfilled {

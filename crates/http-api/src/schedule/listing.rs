@@ -11,7 +11,7 @@ use super::lookup;
 use super::runs::{self, Extent};
 use crate::cursor;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Number of schedules whose details are read concurrently.
 const AT_ONCE: usize = 8;
@@ -27,14 +27,14 @@ pub(crate) struct Listing {
 }
 
 pub(crate) async fn page(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     listing: Listing,
 ) -> Result<Page<Schedule>, Refusal> {
     let after = listing.cursor.as_deref().map(cursor::open).transpose()?;
     let after = after.as_deref().map(id_of);
-    let _permit = dashboard.budget().take().await?;
-    let partitions = dashboard.router().all();
+    let _permit = api.budget().take().await?;
+    let partitions = api.router().all();
     let mut asked = Vec::new();
     for kind in Kind::ALL {
         for client in &partitions {
@@ -56,7 +56,7 @@ pub(crate) async fn page(
     });
     let mut items = Vec::with_capacity(stored.len());
     for some in stored.chunks(AT_ONCE) {
-        items.extend(try_join_all(some.iter().map(|it| item(dashboard, hub, it, extent))).await?);
+        items.extend(try_join_all(some.iter().map(|it| item(api, hub, it, extent))).await?);
     }
     for same in items
         .chunk_by_mut(|a, b| a.id == b.id)
@@ -73,14 +73,14 @@ pub(crate) async fn page(
 }
 
 async fn item(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     stored: &Stored,
     extent: Option<Extent>,
 ) -> Result<Schedule, Refusal> {
-    let mut schedule = lookup::describe(dashboard, hub, stored, None).await?;
+    let mut schedule = lookup::describe(api, hub, stored, None).await?;
     if let Some(extent) = extent {
-        schedule.runs = Some(runs::recent(dashboard, hub.id, stored, extent).await?);
+        schedule.runs = Some(runs::recent(api, hub.id, stored, extent).await?);
     }
     Ok(schedule)
 }

@@ -8,7 +8,7 @@ use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Runs, Stored, dupli
 
 use super::queued::Queued;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// The entity for one kind of schedule and one ID. It may contain no schedule.
 pub(crate) struct Entity {
@@ -20,11 +20,11 @@ pub(crate) struct Entity {
 
 impl Entity {
     pub(crate) async fn read(
-        dashboard: &Dashboard,
+        api: &ApiState,
         kind: Kind,
         key: InstanceKey,
     ) -> Result<Self, Refusal> {
-        let client = dashboard.router().client(&key);
+        let client = api.router().client(&key);
         // In this order, a change that is applied in between is seen twice instead of not at all.
         let record = client.inspect(&key).await?.map(|it| it.record);
         let view = match record {
@@ -52,7 +52,7 @@ impl Entity {
 
 /// Reads the entities that a name refers to. A schedule ID refers to one of each kind, and an entity ID only to that entity.
 pub(crate) async fn entities(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     name: &str,
 ) -> Result<Vec<Entity>, Refusal> {
@@ -60,23 +60,13 @@ pub(crate) async fn entities(
     let kinds = Kind::ALL.into_iter();
     let kinds = kinds.filter(|kind| named.is_none_or(|(only, _)| only == *kind));
     let id = named.map_or(name, |(_, id)| id);
-    let read = |kind: Kind| {
-        Entity::read(
-            dashboard,
-            kind,
-            InstanceKey::new(hub.id, kind.entity_id(id)),
-        )
-    };
+    let read = |kind: Kind| Entity::read(api, kind, InstanceKey::new(hub.id, kind.entity_id(id)));
     futures::future::try_join_all(kinds.map(read)).await
 }
 
 /// Returns the entity of the schedule that a request changes or runs.
-pub(crate) async fn target(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    name: &str,
-) -> Result<Entity, Refusal> {
-    let entities = entities(dashboard, hub, name).await?;
+pub(crate) async fn target(api: &ApiState, hub: &Hub, name: &str) -> Result<Entity, Refusal> {
+    let entities = entities(api, hub, name).await?;
     let (mut lasting, others): (Vec<_>, Vec<_>) =
         entities.into_iter().partition(Entity::will_exist);
     if lasting.len() > 1 {
@@ -92,15 +82,12 @@ pub(crate) async fn target(
 }
 
 /// Returns whether an instance is the run for a due time of an existing cron schedule.
-pub(crate) async fn is_scheduled_run(
-    dashboard: &Dashboard,
-    run: &InstanceKey,
-) -> Result<bool, Refusal> {
+pub(crate) async fn is_scheduled_run(api: &ApiState, run: &InstanceKey) -> Result<bool, Refusal> {
     let Some(schedule) = longhaul_cron::schedule_of_due_run(run.id.as_str()) else {
         return Ok(false);
     };
     let key = InstanceKey::new(run.hub, Kind::Cron.entity_id(schedule));
-    let entity = dashboard.router().client(&key).entity(&key, false).await?;
+    let entity = api.router().client(&key).entity(&key, false).await?;
     Ok(entity.is_some())
 }
 
@@ -118,7 +105,7 @@ pub(crate) fn not_found(hub: &Hub, name: &str) -> Refusal {
 
 /// Returns a schedule with its problems, but without its runs. Reads the entity's record if it matters and is not given.
 pub(crate) async fn describe(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     stored: &Stored,
     record: Option<&Recorded>,
@@ -126,13 +113,13 @@ pub(crate) async fn describe(
     let check = Check {
         schedule: stored,
         hub: &hub.name,
-        now: dashboard.timestamp(),
-        patience: dashboard.settings().overdue_after,
+        now: api.timestamp(),
+        patience: api.settings().overdue_after,
     };
     let mut inspected = None;
     if record.is_none() && (stored.backlog > 0 || check.needs_mailbox()) {
         let key = InstanceKey::new(hub.id, stored.entity.clone());
-        inspected = dashboard.router().client(&key).inspect(&key).await?;
+        inspected = api.router().client(&key).inspect(&key).await?;
     }
     let record = record.or(inspected.as_ref().map(|it| &it.record));
     let mailbox = record.map(|it| Mailbox {
@@ -143,7 +130,7 @@ pub(crate) async fn describe(
     });
     let read = |id: Option<InstanceId>| async move {
         match id {
-            Some(id) => dashboard.look_up(&InstanceKey::new(hub.id, id)).await,
+            Some(id) => api.look_up(&InstanceKey::new(hub.id, id)).await,
             None => Ok(None),
         }
     };

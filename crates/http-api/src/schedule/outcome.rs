@@ -13,7 +13,7 @@ use super::lookup::{self, Entity};
 use super::operations::{Change, Operation, cron_changes};
 use super::workers;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub, to_hub};
+use crate::state::{ApiState, Hub, to_hub};
 
 /// The first and the longest pause between two looks at the entity.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -32,14 +32,14 @@ impl Prepared<'_> {
     /// Queues the change, and waits up to `wait` for its outcome.
     pub(crate) async fn send(
         self,
-        dashboard: &Dashboard,
+        api: &ApiState,
         wait: Duration,
     ) -> Result<ScheduleChange, Refusal> {
         let has_runner = self.entity.kind == Kind::Cron || {
-            let work = dashboard.work(Some(self.hub.id)).await?;
+            let work = api.work(Some(self.hub.id)).await?;
             work.streams.iter().any(workers::takes_operations)
         };
-        let request_id = dashboard.new_request_id();
+        let request_id = api.new_request_id();
         let instance_id = self.entity.key.id.as_str().to_owned();
         let signal = SignalEntityRequest {
             instance_id: instance_id.clone(),
@@ -49,7 +49,7 @@ impl Prepared<'_> {
             ..SignalEntityRequest::default()
         };
         let signal = to_hub(&self.hub.name, signal)?;
-        dashboard.calls().signal_entity(signal).await?;
+        api.calls().signal_entity(signal).await?;
         let reason = match self.entity.kind {
             Kind::Cron => "the server has not processed it yet",
             Kind::Interval if has_runner => "a worker has not processed it yet",
@@ -65,8 +65,8 @@ impl Prepared<'_> {
         if !has_runner || wait.is_zero() {
             return Ok(queued);
         }
-        let processed = tokio::time::timeout(wait, self.processed(dashboard, &request_id));
-        let Some(Ok(after)) = dashboard.stopping().run_until_cancelled(processed).await else {
+        let processed = tokio::time::timeout(wait, self.processed(api, &request_id));
+        let Some(Ok(after)) = api.stopping().run_until_cancelled(processed).await else {
             return Ok(queued);
         };
         let [before, now] =
@@ -82,8 +82,7 @@ impl Prepared<'_> {
             (Some(_), _) => (ScheduleOutcome::Rejected, None),
             (None, None) => (ScheduleOutcome::Applied, None),
             (None, Some(stored)) => {
-                let described =
-                    lookup::describe(dashboard, self.hub, stored, after.record.as_ref());
+                let described = lookup::describe(api, self.hub, stored, after.record.as_ref());
                 (ScheduleOutcome::Applied, described.await.ok())
             }
         };
@@ -96,10 +95,10 @@ impl Prepared<'_> {
     }
 
     /// Returns the entity once the request has left its queue. The change is stored, so read errors are not reported.
-    async fn processed(&self, dashboard: &Dashboard, request_id: &str) -> Entity {
+    async fn processed(&self, api: &ApiState, request_id: &str) -> Entity {
         let mut pause = PAUSE_MIN;
         loop {
-            let read = Entity::read(dashboard, self.entity.kind, self.entity.key.clone()).await;
+            let read = Entity::read(api, self.entity.kind, self.entity.key.clone()).await;
             if let Ok(entity) = read
                 && entity.record.as_ref().is_none_or(|record| {
                     let next = &record.next_operations;

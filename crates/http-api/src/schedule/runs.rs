@@ -12,7 +12,7 @@ use longhaul_types::{HubId, InstanceId};
 use longhaul_work_reports::schedules::{State, Stored};
 
 use crate::refusal::Refusal;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 use crate::{render, search};
 
 /// Which runs to return.
@@ -28,7 +28,7 @@ pub(crate) enum Extent {
 
 /// Returns the most recent runs, newest first.
 pub(crate) async fn recent(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     schedule: &Stored,
     extent: Extent,
@@ -39,7 +39,7 @@ pub(crate) async fn recent(
     };
     let ids = schedule.recent_runs(count).into_iter();
     let keys = Vec::from_iter(ids.map(|id| InstanceKey::new(hub, InstanceId::trusted(id))));
-    let found = try_join_all(keys.iter().map(|key| dashboard.look_up(key))).await?;
+    let found = try_join_all(keys.iter().map(|key| api.look_up(key))).await?;
     let mut found = Vec::from_iter(found.into_iter().flatten());
     // An interval schedule only remembers its last run, so a pause or an update hides the earlier ones.
     let may_hide_runs = matches!(&schedule.state, State::Interval(it) if it.last_run_at.is_some())
@@ -50,7 +50,7 @@ pub(crate) async fn recent(
             from: oldest.filter(|_| found.len() == count),
             to: None,
         };
-        found.extend(search_runs(dashboard, hub, schedule.id(), created).await?);
+        found.extend(search_runs(api, hub, schedule.id(), created).await?);
     }
     found.sort_by_key(|it| Reverse((it.created_at, it.key.id.clone())));
     found.dedup_by(|a, b| a.key == b.key);
@@ -61,7 +61,7 @@ pub(crate) async fn recent(
 const SEARCHED_MAX: usize = 50;
 
 async fn search_runs(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: HubId,
     schedule: &str,
     created: Span,
@@ -74,7 +74,7 @@ async fn search_runs(
         created,
         ..InstanceSearch::all_of(hub)
     };
-    let router = dashboard.router();
+    let router = api.router();
     let mut found =
         search::search(router, &wanted, Direction::Backwards, None, SEARCHED_MAX).await?;
     found.views.retain(|it| {

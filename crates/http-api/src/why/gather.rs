@@ -27,7 +27,7 @@ use crate::queues::{self, QueueFacts};
 use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::advice::Situation;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 use crate::steps::origin::{self, Origin};
 use crate::steps::other_failures;
 
@@ -47,26 +47,22 @@ const HOLDERS_MAX: usize = 3;
 
 /// Explains why an instance or entity is waiting. If it waits for another one, the explanation follows them to the last
 /// cause.
-pub(crate) async fn instance(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    id: InstanceId,
-) -> Result<Why, Refusal> {
-    let mut why = with_causes(dashboard, hub, id.clone()).await?;
-    super::rejected_workers::add(&mut why, dashboard, &hub.name).await;
+pub(crate) async fn instance(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
+    let mut why = with_causes(api, hub, id.clone()).await?;
+    super::rejected_workers::add(&mut why, api, &hub.name).await;
     let key = InstanceKey::new(hub.id, id);
     if !key.id.is_entity() {
-        left_work::add(&mut why, dashboard, &hub.name, &key).await;
+        left_work::add(&mut why, api, &hub.name, &key).await;
     }
-    let partitions = dashboard.router().partitions();
+    let partitions = api.router().partitions();
     if partitions.time_skipping().is_some()
-        && let Ok(Some(view)) = dashboard.look_up(&key).await
+        && let Ok(Some(view)) = api.look_up(&key).await
         && !view.status.is_terminal()
         && let Some(status) = partitions.clock_status(&key)
     {
         let owner = status.obstacle.as_ref().and_then(clock::owner);
         let of_owner = match owner.filter(|it| **it != key.id && !status.is_exhausted) {
-            Some(owner) => one(dashboard, hub, owner.clone(), None).await.ok(),
+            Some(owner) => one(api, hub, owner.clone(), None).await.ok(),
             None => None,
         };
         let of_owner = of_owner.as_ref().map(|(why, _)| why);
@@ -75,9 +71,9 @@ pub(crate) async fn instance(
     Ok(why)
 }
 
-async fn with_causes(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
-    let state_limit = Some(dashboard.payload_limit(hub));
-    let (mut why, name) = one(dashboard, hub, id.clone(), state_limit).await?;
+async fn with_causes(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
+    let state_limit = Some(api.payload_limit(hub));
+    let (mut why, name) = one(api, hub, id.clone(), state_limit).await?;
     let mut next = awaited(&why);
     if next.is_none() {
         return Ok(why);
@@ -85,7 +81,7 @@ async fn with_causes(dashboard: &Dashboard, hub: &Hub, id: InstanceId) -> Result
     let mut chain = vec![link(&id, name, &why, false)];
     while let Some(id) = next.take().filter(|_| chain.len() < CHAIN_MAX) {
         // Without the rest, the explanation is only less precise, so an error is ignored.
-        let Ok((cause, name)) = one(dashboard, hub, id.clone(), None).await else {
+        let Ok((cause, name)) = one(api, hub, id.clone(), None).await else {
             break;
         };
         let is_circle = chain.iter().any(|link| link.instance_id == id.as_str());
@@ -149,31 +145,31 @@ fn awaited(why: &Why) -> Option<InstanceId> {
 
 /// Explains why an instance or entity is waiting, without the causes that other ones have. Returns its name, too.
 async fn one(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     id: InstanceId,
     state_limit: Option<u64>,
 ) -> Result<(Why, Option<String>), Refusal> {
     let key = InstanceKey::new(hub.id, id);
-    let inspected = dashboard.router().client(&key).inspect(&key).await;
+    let inspected = api.router().client(&key).inspect(&key).await;
     let inspection = match inspected {
         Ok(Some(inspection)) => inspection,
-        Ok(None) => return Err(dashboard.no_instance(hub, &key.id)),
-        Err(ReadError::Unavailable(why)) => return Ok((no_leader(dashboard, &why), None)),
+        Ok(None) => return Err(api.no_instance(hub, &key.id)),
+        Err(ReadError::Unavailable(why)) => return Ok((no_leader(api, &why), None)),
         Err(ReadError::Lost) => {
-            return Ok((no_leader(dashboard, &ReadError::Lost.to_string()), None));
+            return Ok((no_leader(api, &ReadError::Lost.to_string()), None));
         }
         Err(error @ (ReadError::Outdated | ReadError::Fault(_))) => return Err(error.into()),
     };
-    let queues = dashboard.queues(hub.id);
+    let queues = api.queues(hub.id);
     let (tenants, places, work, past, holders, mut flags, ending) = tokio::join!(
-        tenants(dashboard, (hub.id, &queues), &inspection),
-        places(dashboard, (hub.id, &queues), &inspection),
-        dashboard.work(Some(hub.id)),
-        past(dashboard, &key, &inspection),
-        holders(dashboard, &key, &inspection),
-        dashboard.router().flags(std::slice::from_ref(&key)),
-        ending(dashboard, &key, &inspection),
+        tenants(api, (hub.id, &queues), &inspection),
+        places(api, (hub.id, &queues), &inspection),
+        api.work(Some(hub.id)),
+        past(api, &key, &inspection),
+        holders(api, &key, &inspection),
+        api.router().flags(std::slice::from_ref(&key)),
+        ending(api, &key, &inspection),
     );
     let work = work?;
     let queues = QueueFacts {
@@ -181,7 +177,7 @@ async fn one(
         queues: &queues,
         work: &work,
     };
-    let flagged_holders = flagged_holders(dashboard, &queues, &inspection, &places).await;
+    let flagged_holders = flagged_holders(api, &queues, &inspection, &places).await;
     let facts = Facts {
         hub: &hub.name,
         id: &key.id,
@@ -203,13 +199,13 @@ async fn one(
         places,
         flagged_holders,
         state_limit,
-        holds_mismatches: dashboard.router().partitions().hold_policy().holds(hub.id),
+        holds_mismatches: api.router().partitions().hold_policy().holds(hub.id),
     };
     Ok((explain(&facts), Some(inspection.record.name.to_string())))
 }
 
 /// Creates the explanation for an instance whose partition leader cannot be reached.
-pub(crate) fn no_leader(dashboard: &Dashboard, why: &str) -> Why {
+pub(crate) fn no_leader(api: &ApiState, why: &str) -> Why {
     let text = phrase!(
         "The leader of its partition cannot be reached: {why}.",
         why = Phrase::quote(why)
@@ -220,7 +216,7 @@ pub(crate) fn no_leader(dashboard: &Dashboard, why: &str) -> Why {
         ..reason(ReasonKind::NoLeader, text).with_advice(advice)
     };
     Why {
-        as_of: dashboard.now(),
+        as_of: api.now(),
         summary: reason.text.clone(),
         summary_parts: reason.text_parts.clone(),
         waiting: true,
@@ -252,11 +248,11 @@ struct Ending {
 }
 
 /// Reads how an instance has ended. Without these facts, the explanation is only less precise, so errors are ignored.
-async fn ending(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspection) -> Ending {
-    let view = || async { dashboard.look_up(key).await.ok().flatten() };
+async fn ending(api: &ApiState, key: &InstanceKey, inspection: &Inspection) -> Ending {
+    let view = || async { api.look_up(key).await.ok().flatten() };
     match inspection.record.status {
         Some(Status::Failed) => {
-            let router = dashboard.router();
+            let router = api.router();
             let (view, origin, situation) = tokio::join!(
                 view(),
                 origin::find(router, key),
@@ -288,7 +284,7 @@ async fn ending(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspectio
     }
 }
 
-async fn past(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspection) -> Past {
+async fn past(api: &ApiState, key: &InstanceKey, inspection: &Inspection) -> Past {
     let record = &inspection.record;
     let queued = record.suspension.as_ref();
     let queued = queued.and_then(|event| HistoryEvent::decode(event.as_ref()).ok());
@@ -300,7 +296,7 @@ async fn past(dashboard: &Dashboard, key: &InstanceKey, inspection: &Inspection)
     // Without the history, the explanation is only less precise, so an error is ignored.
     if has_steps
         && record.history_events <= EVENTS_MAX
-        && let Ok(Some(history)) = dashboard.router().client(key).history(key).await
+        && let Ok(Some(history)) = api.router().client(key).history(key).await
     {
         past = read(history::events(history.runs.clone()));
         past.progress = Progress::of(history.runs);
@@ -366,7 +362,7 @@ fn holds(inspection: &Inspection) -> Vec<&Hold> {
 
 /// Reads some holders of the limits for which the items wait. Without them, the explanation is only less precise.
 async fn places(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, queues): (HubId, &HubQueues),
     inspection: &Inspection,
 ) -> KnownHolders {
@@ -380,7 +376,7 @@ async fn places(
         .into_iter()
         .take(LIMITS_MAX)
         .map(|(scope, need)| async move {
-            let holders = dashboard
+            let holders = api
                 .router()
                 .holders((hub, &scope, need), HOLDERS_MAX)
                 .await?;
@@ -391,7 +387,7 @@ async fn places(
 
 /// Returns the flags of the known holders, if the instance waits for a place.
 async fn flagged_holders(
-    dashboard: &Dashboard,
+    api: &ApiState,
     queues: &QueueFacts<'_>,
     inspection: &Inspection,
     places: &KnownHolders,
@@ -405,13 +401,13 @@ async fn flagged_holders(
         .into_iter()
         .flat_map(|scope| instances_in(queues, places, scope));
     let keys = Vec::from_iter(holders.map(|id| InstanceKey::new(queues.hub, id)));
-    let flags = dashboard.router().flags(&keys).await.into_iter();
+    let flags = api.router().flags(&keys).await.into_iter();
     flags.map(|(key, flag)| (key.id, flag.reason)).collect()
 }
 
 /// Reads the numbers of the tenants whose items wait for a permit.
 async fn tenants(
-    dashboard: &Dashboard,
+    api: &ApiState,
     (hub, queues): (HubId, &HubQueues),
     inspection: &Inspection,
 ) -> BTreeMap<Account, TenantFigures> {
@@ -428,11 +424,10 @@ async fn tenants(
         .take(TENANTS_MAX)
         .map(|account| async move {
             // Without them, the explanation is only less precise, so an error is ignored.
-            let (_, figures) =
-                queues::tenants(dashboard, hub, &account.queue, Some(&account.tenant))
-                    .await
-                    .ok()?
-                    .pop()?;
+            let (_, figures) = queues::tenants(api, hub, &account.queue, Some(&account.tenant))
+                .await
+                .ok()?
+                .pop()?;
             Some((account.clone(), figures))
         });
     join_all(asked).await.into_iter().flatten().collect()
@@ -440,7 +435,7 @@ async fn tenants(
 
 /// Finds the holders of the locks that the instance needs. It may have some of them already.
 async fn holders(
-    dashboard: &Dashboard,
+    api: &ApiState,
     key: &InstanceKey,
     inspection: &Inspection,
 ) -> BTreeMap<InstanceId, InstanceId> {
@@ -454,7 +449,7 @@ async fn holders(
     let wanted: BTreeSet<&InstanceId> = wanted.flatten().take(LOCKS_MAX).collect();
     let asked = wanted.into_iter().map(|entity| async move {
         let entity = InstanceKey::new(key.hub, entity.clone());
-        let client = dashboard.router().client(&entity);
+        let client = api.router().client(&entity);
         let view = client.entity(&entity, true).await.ok()??;
         Some((entity.id, view.locked_by?))
     });

@@ -6,7 +6,7 @@ use longhaul_types::InstanceId;
 use longhaul_work_reports::format;
 
 use super::reason;
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Maximum number of sub-orchestrations that are named.
 const NAMED_MAX: usize = 3;
@@ -20,14 +20,14 @@ struct LeftWork {
 }
 
 /// Adds the work that an instance has left to its explanation. Without it the explanation is only less complete, so errors are ignored.
-pub(super) async fn add(why: &mut Why, dashboard: &Dashboard, hub: &str, key: &InstanceKey) {
-    let view = dashboard.look_up(key).await.ok().flatten();
+pub(super) async fn add(why: &mut Why, api: &ApiState, hub: &str, key: &InstanceKey) {
+    let view = api.look_up(key).await.ok().flatten();
     let Some(ties) = view.filter(|it| it.has_left_work()).and_then(|it| it.ties) else {
         return;
     };
     let mut named = Vec::new();
     if ties.open_children > 0
-        && let Ok(children) = dashboard.router().client(key).children(key).await
+        && let Ok(children) = api.router().client(key).children(key).await
     {
         let open = children.own.into_iter().filter(|(_, it)| it.is_open);
         named.extend(open.map(|(id, _)| id).take(NAMED_MAX));

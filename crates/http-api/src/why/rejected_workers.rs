@@ -3,10 +3,10 @@
 use longhaul_http_types::{FindingKind, Phrase, Reason, ReasonKind, Why, phrase};
 use longhaul_proto::admin::v1::Finding;
 
-use crate::state::Dashboard;
+use crate::state::ApiState;
 
 /// Adds the rejections to the reasons that lack a worker. Without them the explanation is only less precise, so errors are ignored.
-pub(super) async fn add(why: &mut Why, dashboard: &Dashboard, hub: &str) {
+pub(super) async fn add(why: &mut Why, api: &ApiState, hub: &str) {
     let of_chain = why
         .chain
         .iter_mut()
@@ -19,7 +19,7 @@ pub(super) async fn add(why: &mut Why, dashboard: &Dashboard, hub: &str) {
     if lacking.is_empty() {
         return;
     }
-    let Ok(health) = dashboard.admin().health().await else {
+    let Ok(health) = api.admin().health().await else {
         return;
     };
     let Some((sentence, advice)) = explain(&health.findings, hub) else {

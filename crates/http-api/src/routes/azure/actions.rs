@@ -24,7 +24,7 @@ use crate::permissions::Permitted;
 use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::{self, Wanted};
-use crate::state::{Dashboard, Hub, to_hub};
+use crate::state::{ApiState, Hub, to_hub};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,7 +41,7 @@ pub(super) struct Create {
 }
 
 pub(super) async fn create(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     trace: CallerTrace,
     Body(create): Body<Create>,
@@ -59,7 +59,7 @@ pub(super) async fn create(
         parent_trace_context: trace.0,
         ..CreateInstanceRequest::default()
     };
-    let started = dashboard
+    let started = api
         .calls()
         .start_instance(to_hub(&hub.name, request)?)
         .await
@@ -80,7 +80,7 @@ const EVENT_VALUES_MAX: usize = 10_000;
 
 /// Makes the change that an event stands for.
 async fn apply(
-    dashboard: &Dashboard,
+    api: &ApiState,
     caller: &Permitted,
     hub: &Hub,
     instance_id: String,
@@ -101,23 +101,23 @@ async fn apply(
     )?;
     match event.event_type {
         Some(EventType::ExecutionSuspended(it)) => {
-            dashboard.suspend(hub, instance_id, it.input).await
+            api.suspend(hub, instance_id, it.input).await
         }
         Some(EventType::ExecutionResumed(it)) => {
-            dashboard.resume(hub, instance_id, it.input).await
+            api.resume(hub, instance_id, it.input).await
         }
         Some(EventType::ExecutionTerminated(it)) => {
-            dashboard
+            api
                 .terminate(hub, instance_id, it.input, it.recurse)
                 .await
         }
         Some(EventType::ExecutionRewound(it)) => {
             let key = InstanceKey::new(hub_id, InstanceId::trusted(instance_id));
-            rewinds::rewind(dashboard, (hub, &key), &Wanted::default(), None, it.reason).await?;
+            rewinds::rewind(api, (hub, &key), &Wanted::default(), None, it.reason).await?;
             Ok(())
         }
         Some(EventType::EventRaised(it)) => {
-            dashboard
+            api
                 .raise_event(hub, instance_id, it.name, it.input)
                 .await
         }
@@ -128,13 +128,13 @@ async fn apply(
 }
 
 pub(super) async fn add_event(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Named(hub): Named,
     Path(id): Path<String>,
     Body(event): Body<JsonText>,
 ) -> Result<StatusCode, Refusal> {
-    apply(&dashboard, &caller, &hub, id, event).await?;
+    apply(&api, &caller, &hub, id, event).await?;
     Ok(StatusCode::OK)
 }
 
@@ -145,14 +145,14 @@ pub(super) struct Events {
 
 /// Applies an event to each instance, and returns the ids of those for which it failed.
 pub(super) async fn add_events(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     caller: Permitted,
     Named(hub): Named,
     Body(Events { events }): Body<Events>,
 ) -> Result<Json<Vec<String>>, Refusal> {
     let mut failed = Vec::new();
     for (id, event) in events {
-        match apply(&dashboard, &caller, &hub, id.clone(), event).await {
+        match apply(&api, &caller, &hub, id.clone(), event).await {
             Ok(()) => {}
             Err(refusal) if refusal.code() == ErrorCode::Unavailable => return Err(refusal),
             Err(_) => failed.push(id),
@@ -171,7 +171,7 @@ pub(super) struct ForceTerminate {
 
 /// Terminates instances immediately, and returns the ids of those that were not terminated.
 pub(super) async fn force_terminate(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Body(request): Body<ForceTerminate>,
 ) -> Result<Json<Vec<String>>, Refusal> {
@@ -182,7 +182,7 @@ pub(super) async fn force_terminate(
         reason: request.reason,
     };
     let skip = to_hub(&hub.name, skip)?;
-    let skipped = dashboard
+    let skipped = api
         .calls()
         .skip_graceful_orchestration_terminations(skip)
         .await?;
@@ -198,40 +198,39 @@ pub(super) struct Restart {
 
 /// Restarts an instance, and returns the id of the new one as text.
 pub(super) async fn restart(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(instance_id): Path<String>,
     trace: CallerTrace,
     Body(how): Body<Restart>,
 ) -> Result<String, Refusal> {
     let with_new_id = how.restart_with_new_instance_id;
-    dashboard
-        .restart(&hub.name, instance_id, with_new_id, trace)
+    api.restart(&hub.name, instance_id, with_new_id, trace)
         .await
 }
 
 pub(super) async fn purge(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Refusal> {
     let purge = purge_instances_request::Request::InstanceId(id);
-    remove(&dashboard, &hub, purge, true).await
+    remove(&api, &hub, purge, true).await
 }
 
 pub(super) async fn purge_all(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Body(instance_ids): Body<Vec<String>>,
 ) -> Result<StatusCode, Refusal> {
     let batch = InstanceBatch { instance_ids };
     let purge = purge_instances_request::Request::InstanceBatch(batch);
-    remove(&dashboard, &hub, purge, true).await
+    remove(&api, &hub, purge, true).await
 }
 
 /// Deletes orchestration instances or entities.
 pub(super) async fn remove(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     request: purge_instances_request::Request,
     is_orchestration: bool,
@@ -241,8 +240,7 @@ pub(super) async fn remove(
         recursive: false,
         is_orchestration,
     };
-    dashboard
-        .calls()
+    api.calls()
         .purge_instances(to_hub(&hub.name, purge)?)
         .await?;
     Ok(StatusCode::NO_CONTENT)

@@ -17,7 +17,7 @@ use super::{Between, Containing, Named, Pagination, contains, wire};
 use crate::json::Body;
 use crate::refusal::Refusal;
 use crate::render;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -37,7 +37,7 @@ struct Filter {
 }
 
 pub(super) async fn query(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Body(query): Body<Query>,
 ) -> Result<Json<Value>, Refusal> {
@@ -51,8 +51,8 @@ pub(super) async fn query(
         modified: filter.last_modified_at.unwrap_or_default().span(),
         transient: false,
     };
-    let _permit = dashboard.budget().take().await?;
-    let homes = dashboard.router().all();
+    let _permit = api.budget().take().await?;
+    let homes = api.router().all();
     let limit = pagination.end() + 1;
     let asked = homes
         .iter()
@@ -137,47 +137,47 @@ fn entity(view: &EntityView) -> Value {
     }))
 }
 
-async fn read(dashboard: &Dashboard, hub: &Hub, id: &str) -> Result<EntityView, Refusal> {
+async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<EntityView, Refusal> {
     let id = InstanceId::parse_entity(id).map_err(|it| Refusal::invalid(it.to_string()))?;
     let key = InstanceKey::new(hub.id, id);
-    let view = dashboard.router().client(&key).entity(&key, true).await?;
+    let view = api.router().client(&key).entity(&key, true).await?;
     view.ok_or_else(|| Refusal::not_found(format!("there is no entity {}", key.id)))
 }
 
 pub(super) async fn get(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Refusal> {
-    Ok(Json(entity(&read(&dashboard, &hub, &id).await?)))
+    Ok(Json(entity(&read(&api, &hub, &id).await?)))
 }
 
 pub(super) async fn state(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<String, Refusal> {
-    let state = read(&dashboard, &hub, &id).await?.state.unwrap_or_default();
+    let state = read(&api, &hub, &id).await?.state.unwrap_or_default();
     Ok(String::from_utf8_lossy(&state).into_owned())
 }
 
 pub(super) async fn delete(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Refusal> {
     let purge = purge_instances_request::Request::InstanceId(id);
-    remove(&dashboard, &hub, purge, false).await
+    remove(&api, &hub, purge, false).await
 }
 
 pub(super) async fn delete_all(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Body(instance_ids): Body<Vec<String>>,
 ) -> Result<StatusCode, Refusal> {
     let batch = InstanceBatch { instance_ids };
     let purge = purge_instances_request::Request::InstanceBatch(batch);
-    remove(&dashboard, &hub, purge, false).await
+    remove(&api, &hub, purge, false).await
 }
 
 #[cfg(test)]

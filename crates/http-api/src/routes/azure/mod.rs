@@ -23,10 +23,10 @@ use serde_json::{Value, json};
 
 use crate::permissions::Permitted;
 use crate::refusal::Refusal;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 /// Returns the routes, to be nested below `/v1/taskhubs` and `/api/v1/taskhubs`.
-pub(super) fn routes() -> Router<Dashboard> {
+pub(super) fn routes() -> Router<ApiState> {
     Router::new()
         .route("/ping", get(ping))
         .route("/workers", get(workers))
@@ -75,14 +75,14 @@ pub(super) fn routes() -> Router<Dashboard> {
 
 /// Returns routes for an instance whose id equals the name of an action, such as `query`. The HTTP method distinguishes
 /// the two.
-fn instance(id: &'static str) -> MethodRouter<Dashboard> {
-    instance_to_read(id).delete(move |state: State<Dashboard>, hub: Named| {
+fn instance(id: &'static str) -> MethodRouter<ApiState> {
+    instance_to_read(id).delete(move |state: State<ApiState>, hub: Named| {
         actions::purge(state, hub, Path(id.to_owned()))
     })
 }
 
-fn instance_to_read(id: &'static str) -> MethodRouter<Dashboard> {
-    get(move |state: State<Dashboard>, hub: Named| {
+fn instance_to_read(id: &'static str) -> MethodRouter<ApiState> {
+    get(move |state: State<ApiState>, hub: Named| {
         orchestrations::metadata(state, hub, Path(id.to_owned()))
     })
 }
@@ -90,10 +90,10 @@ fn instance_to_read(id: &'static str) -> MethodRouter<Dashboard> {
 /// Extracts the task hub that the header `x-taskhub` names; `default` without the header.
 pub(super) struct Named(Hub);
 
-impl FromRequestParts<Dashboard> for Named {
+impl FromRequestParts<ApiState> for Named {
     type Rejection = Refusal;
 
-    async fn from_request_parts(parts: &mut Parts, state: &Dashboard) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, state: &ApiState) -> Result<Self, Refusal> {
         let named = parts.headers.get("x-taskhub");
         let name = named.map_or(Ok("default"), |name| name.to_str());
         let name = name.map_err(|_| Refusal::invalid("the header x-taskhub is not valid text"))?;
@@ -107,10 +107,10 @@ async fn ping(
     caller: Permitted,
     headers: axum::http::HeaderMap,
     named: Result<Named, Refusal>,
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
 ) -> Result<StatusCode, Refusal> {
     let name = headers.get("x-taskhub").and_then(|name| name.to_str().ok());
-    let need_not_exist = dashboard.hubs().is_dynamic() || !caller.sees(name.unwrap_or("default"));
+    let need_not_exist = api.hubs().is_dynamic() || !caller.sees(name.unwrap_or("default"));
     match named {
         Err(refusal) if refusal.code() == ErrorCode::NotFound && need_not_exist => {
             Ok(StatusCode::OK)
@@ -119,11 +119,8 @@ async fn ping(
     }
 }
 
-async fn workers(
-    State(dashboard): State<Dashboard>,
-    Named(hub): Named,
-) -> Result<Json<Value>, Refusal> {
-    let work = dashboard.work(Some(hub.id)).await?;
+async fn workers(State(api): State<ApiState>, Named(hub): Named) -> Result<Json<Value>, Refusal> {
+    let work = api.work(Some(hub.id)).await?;
     let workers = work.streams.iter().map(|stream| {
         let of = |slots: &[u32], kind: usize| slots.get(kind).copied().unwrap_or(0);
         json!({

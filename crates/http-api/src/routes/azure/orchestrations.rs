@@ -17,7 +17,7 @@ use crate::json::Body;
 use crate::refusal::Refusal;
 use crate::routes::instance;
 use crate::search::search;
-use crate::state::{Dashboard, Hub};
+use crate::state::{ApiState, Hub};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -60,7 +60,7 @@ const fn rounds(limit: usize) -> usize {
 }
 
 pub(super) async fn query(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Body(query): Body<Query>,
 ) -> Result<Json<Value>, Refusal> {
@@ -70,8 +70,8 @@ pub(super) async fn query(
         Some(sort) if sort.direction == "ASCENDING_SORT" => Direction::Forwards,
         _ => Direction::Backwards,
     };
-    let counts = dashboard.counts(hub.id).await?;
-    let (found, is_all) = find(&dashboard, &hub, &filter, direction, pagination.end()).await?;
+    let counts = api.counts(hub.id).await?;
+    let (found, is_all) = find(&api, &hub, &filter, direction, pagination.end()).await?;
     let total = match is_all {
         true => found.len() as u64,
         // With a filter, the exact total is unknown. One more than found tells the client to ask for more.
@@ -101,13 +101,13 @@ fn trivia(counts: &StatusCounts) -> Value {
 /// Returns matching instances, and whether they are all. The search stops when it has more than `limit`, or has read
 /// the maximum number of pages.
 async fn find(
-    dashboard: &Dashboard,
+    api: &ApiState,
     hub: &Hub,
     filter: &Filter,
     direction: Direction,
     limit: usize,
 ) -> Result<(Vec<InstanceView>, bool), Refusal> {
-    let _permit = dashboard.budget().take().await?;
+    let _permit = api.budget().take().await?;
     let wanted = filter.wanted(hub)?;
     let (mut found, mut next) = (Vec::new(), None);
     for _ in 0..rounds(limit) {
@@ -116,7 +116,7 @@ async fn find(
         } else {
             PAGE
         };
-        let page = search(dashboard.router(), &wanted, direction, next, left.min(PAGE)).await?;
+        let page = search(api.router(), &wanted, direction, next, left.min(PAGE)).await?;
         found.extend(page.views.into_iter().filter(|view| filter.admits(view)));
         next = page.next;
         if next.is_none() {
@@ -178,45 +178,37 @@ impl Filter {
     }
 }
 
-pub(super) async fn read(
-    dashboard: &Dashboard,
-    hub: &Hub,
-    id: &str,
-) -> Result<InstanceView, Refusal> {
+pub(super) async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<InstanceView, Refusal> {
     let id = InstanceId::parse(id).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
-    instance::view(dashboard, hub, &InstanceKey::new(hub.id, id)).await
+    instance::view(api, hub, &InstanceKey::new(hub.id, id)).await
 }
 
 pub(super) async fn metadata(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Refusal> {
-    let view = read(&dashboard, &hub, &id).await?;
+    let view = read(&api, &hub, &id).await?;
     Ok(Json(wire::instance(&view)))
 }
 
 pub(super) async fn payloads(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
 ) -> Result<Json<Value>, Refusal> {
-    let view = read(&dashboard, &hub, &id).await?;
+    let view = read(&api, &hub, &id).await?;
     Ok(Json(wire::payloads(&view)))
 }
 
 pub(super) async fn history(
-    State(dashboard): State<Dashboard>,
+    State(api): State<ApiState>,
     Named(hub): Named,
     Path((id, execution)): Path<(String, String)>,
 ) -> Result<Json<Value>, Refusal> {
-    let view = read(&dashboard, &hub, &id).await?;
-    let _permit = dashboard.budget().take().await?;
-    let history = dashboard
-        .router()
-        .client(&view.key)
-        .history(&view.key)
-        .await?;
+    let view = read(&api, &hub, &id).await?;
+    let _permit = api.budget().take().await?;
+    let history = api.router().client(&view.key).history(&view.key).await?;
     let history = history.filter(|history| history.execution.as_str() == execution);
     let history = history.ok_or_else(|| {
         Refusal::not_found(format!("{id} has no history of execution {execution}"))
