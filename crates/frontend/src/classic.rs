@@ -23,7 +23,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::SENT_EVENT;
 use crate::validation::rules::CLASSIC_MESSAGE;
 
@@ -54,7 +54,7 @@ pub(crate) fn request(
     name: &str,
     input: Option<&str>,
     limits: &Limits,
-) -> Result<Content, Refusal> {
+) -> Result<Content, RuleViolation> {
     let input = input.unwrap_or_default();
     SENT_EVENT.fits(Some(input), limits)?;
     let Some(message) = to_entity(name, input.as_bytes()) else {
@@ -211,7 +211,7 @@ mod tests {
 
     use super::*;
 
-    fn ask(name: &str, json: &str) -> Result<Content, Refusal> {
+    fn ask(name: &str, json: &str) -> Result<Content, RuleViolation> {
         request(name, Some(json), &Limits::default())
     }
 

@@ -22,7 +22,7 @@ use crate::history_chunks::HistoryChunks;
 use crate::limits::Limits;
 use crate::paging::{Key, Listing};
 use crate::rpc::Rpc;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     ABANDON_TOKEN, ANSWER_ID, BATCH_TOKEN, ENTITY_ID, HISTORY_ID, INSTANCE_ID, ORCHESTRATION_ID,
 };
@@ -264,7 +264,7 @@ fn purged(purge: Purge) -> Vec<Command> {
 
 fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, Status> {
     let limits = &around.limits;
-    let without_token = |token: &str, id: &str| -> Result<(), Refusal> {
+    let without_token = |token: &str, id: &str| -> Result<(), RuleViolation> {
         if token.is_empty() {
             ANSWER_ID.orchestration(around.hub, id)?;
         }

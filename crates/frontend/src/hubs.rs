@@ -21,21 +21,21 @@ pub trait Hubs: Send + Sync + 'static {
     /// the newest state of the whole cluster. Returns `None` if there is no such hub.
     ///
     /// # Errors
-    /// [`ChangeRefused`] if the hub could not be created, or if it is unknown whether it exists.
-    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, ChangeRefused>;
+    /// [`HubManagementError`] if the hub could not be created, or if it is unknown whether it exists.
+    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, HubManagementError>;
 
     /// Makes sure that there is a hub called `name`. Its existence is durable when this returns.
     ///
     /// # Errors
-    /// [`ChangeRefused`]. Nothing has changed, except perhaps after [`ChangeRefused::Unavailable`].
-    fn create(&self, name: HubName, existing: Existing) -> BoxFuture<(), ChangeRefused>;
+    /// [`HubManagementError`]. Nothing has changed, except perhaps after [`HubManagementError::Unavailable`].
+    fn create(&self, name: HubName, existing: Existing) -> BoxFuture<(), HubManagementError>;
 
     /// Makes sure that there is no hub called `name`. This is durable when it returns. The content is deleted later, in
     /// the background.
     ///
     /// # Errors
-    /// [`ChangeRefused`]. Nothing has changed, except perhaps after [`ChangeRefused::Unavailable`].
-    fn delete(&self, name: HubName) -> BoxFuture<(), ChangeRefused>;
+    /// [`HubManagementError`]. Nothing has changed, except perhaps after [`HubManagementError::Unavailable`].
+    fn delete(&self, name: HubName) -> BoxFuture<(), HubManagementError>;
 }
 
 /// Whether the creation of a task hub replaces an existing one.
@@ -57,7 +57,7 @@ pub struct UnknownHub {
 
 /// Reason why a task hub was not created or deleted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeRefused {
+pub enum HubManagementError {
     /// Only the operator can create and delete task hubs on this server.
     #[error(
         "task hubs cannot be created or deleted over RPC here; list them in {list}, or set {switch} = true"
@@ -84,13 +84,15 @@ pub enum ChangeRefused {
     Broken(String),
 }
 
-impl From<ChangeRefused> for Status {
-    fn from(refused: ChangeRefused) -> Self {
+impl From<HubManagementError> for Status {
+    fn from(refused: HubManagementError) -> Self {
         match &refused {
-            ChangeRefused::NotAllowed { .. } => HUB_MANAGEMENT.refuse(&HUB_CHANGES, refused).into(),
-            ChangeRefused::TooMany { .. } => HUB_LIMIT.refuse(&HUB_COUNT, refused).into(),
-            ChangeRefused::Unavailable(_) => Self::unavailable(refused.to_string()),
-            ChangeRefused::Broken(why) => fault(why),
+            HubManagementError::NotAllowed { .. } => {
+                HUB_MANAGEMENT.refuse(&HUB_CHANGES, refused).into()
+            }
+            HubManagementError::TooMany { .. } => HUB_LIMIT.refuse(&HUB_COUNT, refused).into(),
+            HubManagementError::Unavailable(_) => Self::unavailable(refused.to_string()),
+            HubManagementError::Broken(why) => fault(why),
         }
     }
 }
@@ -103,7 +105,7 @@ mod tests {
 
     #[test]
     fn every_refusal_has_its_code_and_says_what_to_do() {
-        let not_allowed = ChangeRefused::NotAllowed {
+        let not_allowed = HubManagementError::NotAllowed {
             list: "hubs.create",
             switch: "hubs.manage_over_rpc",
         };
@@ -114,17 +116,17 @@ mod tests {
                 ["hubs.create", "hubs.manage_over_rpc = true"],
             ),
             (
-                ChangeRefused::TooMany { max: 10_000 },
+                HubManagementError::TooMany { max: 10_000 },
                 Code::ResourceExhausted,
                 ["10000 task hubs", "delete one"],
             ),
             (
-                ChangeRefused::Unavailable("no leader".to_owned()),
+                HubManagementError::Unavailable("no leader".to_owned()),
                 Code::Unavailable,
                 ["try again", "no leader"],
             ),
             (
-                ChangeRefused::Broken("the disk is full".to_owned()),
+                HubManagementError::Broken("the disk is full".to_owned()),
                 Code::Internal,
                 ["internal fault: ", "the disk is full"],
             ),

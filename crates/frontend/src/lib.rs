@@ -49,7 +49,7 @@ pub use admission::{Admitted, AdmittedAnswer, Message};
 pub use config::{Config, ConfigError};
 pub use contract::{Contract, SERVICES};
 pub use history_chunks::HistoryChunks;
-pub use hubs::{ChangeRefused, Existing, Hubs, UnknownHub};
+pub use hubs::{Existing, HubManagementError, Hubs, UnknownHub};
 pub use limits::{Limits, PayloadLimits};
 pub use memory::{BodyPermit, MessageMemory};
 pub use metadata::{ClientConnection, ConnectionClosed, TASK_HUB_HEADER, parse_timeout};

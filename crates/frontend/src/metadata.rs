@@ -9,7 +9,7 @@ use longhaul_types::HubName;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::HUB;
 use crate::validation::rules::{HUB_SEVERAL, HUB_UNREADABLE};
 
@@ -36,8 +36,8 @@ pub struct ConnectionClosed(pub tokio_util::sync::CancellationToken);
 /// Returns the task hub that the call names; `None` if it names none.
 ///
 /// # Errors
-/// [`Refusal`] if the name is invalid, or if the call has several different ones.
-pub(crate) fn task_hub(metadata: &MetadataMap) -> Result<Option<HubName>, Refusal> {
+/// [`RuleViolation`] if the name is invalid, or if the call has several different ones.
+pub(crate) fn task_hub(metadata: &MetadataMap) -> Result<Option<HubName>, RuleViolation> {
     let mut named = metadata.as_ref().get_all(&TASK_HUB_HEADER).iter();
     let Some(first) = named.next() else {
         return Ok(None);

@@ -15,7 +15,7 @@ use prost::Message;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::validation::rules::PAGE_TOKEN;
-use crate::validation::{Refusal, Row};
+use crate::validation::{Row, RuleViolation};
 
 /// Version of the token layout. A token of another version is refused, and the client has to start again with the first
 /// page.
@@ -169,7 +169,7 @@ impl Listing {
         row: &'static Row,
         token: Option<&str>,
         key: &Key,
-    ) -> Result<Option<P>, Refusal> {
+    ) -> Result<Option<P>, RuleViolation> {
         match token {
             None | Some("") => Ok(None),
             Some(token) => match self.opened(token, key) {

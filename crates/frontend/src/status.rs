@@ -22,7 +22,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 use crate::hubs::UnknownHub;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     EVENT_STATE, HUB_EXISTS, ORCHESTRATION_ID, PENDING, RESTART_STATE, REWIND_STATE, START_ID,
     START_REUSE,
@@ -168,7 +168,7 @@ pub(crate) fn draining() -> Status {
 }
 
 /// Returns the refusal for an id that no instance has.
-pub(crate) fn no_instance(id: &InstanceId) -> Refusal {
+pub(crate) fn no_instance(id: &InstanceId) -> RuleViolation {
     ORCHESTRATION_ID.refuse(&NO_INSTANCE, id)
 }
 

@@ -22,7 +22,7 @@ use http::{Method, Uri};
 use longhaul_http_types::{About, ErrorCode, Phrase, phrase};
 use longhaul_types::excerpt;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, Settings};
 
 /// The clients that can reach the port on which a request arrived.
@@ -76,14 +76,14 @@ impl AllowedHosts {
     /// Checks a request before it is handled.
     ///
     /// # Errors
-    /// A [`Refusal`] with the reason, if the request is not allowed.
+    /// A [`ApiError`] with the reason, if the request is not allowed.
     pub(crate) fn let_in(
         &self,
         reach: Exposure,
         method: &Method,
         uri: &Uri,
         headers: &HeaderMap,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let host = host(uri, headers);
         self.check_host(reach, host.as_ref())?;
         if method.is_safe() {
@@ -93,10 +93,10 @@ impl AllowedHosts {
         // Only POST needs this check, because forms send no other unsafe method, and for those browsers send a
         // preflight request first.
         if method == Method::POST && !is_json(headers) {
-            return Err(Refusal::not_json());
+            return Err(ApiError::not_json());
         }
         if self.read_only && uri.path() != SESSION {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ErrorCode::ReadOnly,
                 "this server is read-only: it rejects changes over HTTP",
             )
@@ -105,7 +105,7 @@ impl AllowedHosts {
         Ok(())
     }
 
-    fn check_host(&self, reach: Exposure, host: Option<&Authority>) -> Result<(), Refusal> {
+    fn check_host(&self, reach: Exposure, host: Option<&Authority>) -> Result<(), ApiError> {
         let Some(host) = host else {
             return Ok(());
         };
@@ -115,7 +115,7 @@ impl AllowedHosts {
         if is_known_on_network || is_local(name) || self.is_listed(name) {
             return Ok(());
         }
-        Err(Refusal::new(
+        Err(ApiError::new(
             ErrorCode::ForbiddenOrigin,
             format!("{name} is not a known host name of this server"),
         )
@@ -130,7 +130,7 @@ impl AllowedHosts {
     }
 
     /// Checks that a change comes from a page of this server, or from no page.
-    fn check_origin(&self, host: Option<&Authority>, headers: &HeaderMap) -> Result<(), Refusal> {
+    fn check_origin(&self, host: Option<&Authority>, headers: &HeaderMap) -> Result<(), ApiError> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         // Only browsers send this header.
         let site = text("sec-fetch-site");
@@ -171,8 +171,8 @@ impl AllowedHosts {
     }
 }
 
-fn foreign(origin: &str) -> Refusal {
-    Refusal::new(
+fn foreign(origin: &str) -> ApiError {
+    ApiError::new(
         ErrorCode::ForbiddenOrigin,
         format!("pages of {origin} may not change anything on this server"),
     )
@@ -285,7 +285,7 @@ mod tests {
         reach: Exposure,
         method: Method,
         headers: &[(&'static str, &str)],
-    ) -> Option<Refusal> {
+    ) -> Option<ApiError> {
         let headers: HeaderMap = headers
             .iter()
             .map(|(name, value)| {

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use longhaul_auth::{AuditNotes, Caller, Identity, Principal, SignIn};
 use longhaul_http_types::{ErrorCode, KeyCreation, KeyList, LockOutList, NewKey, Session};
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// Whether a request arrived over TLS, so that its cookies can be restricted to TLS. It is an extension of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum AccountError {
     Unavailable(String),
 }
 
-impl From<AccountError> for Refusal {
+impl From<AccountError> for ApiError {
     fn from(error: AccountError) -> Self {
         let (code, reason) = match error {
             AccountError::Invalid(reason) => (ErrorCode::InvalidArgument, reason),

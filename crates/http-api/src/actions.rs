@@ -15,15 +15,15 @@ use prost::Message;
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 
+use crate::api_error::ApiError;
 use crate::caller_trace::CallerTrace;
-use crate::refusal::Refusal;
 use crate::state::{ApiState, to_hub};
 
 /// How long a termination waits for the descendants, and how often it checks.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
 const END_POLL: Duration = Duration::from_millis(10);
 
-/// Every method returns the error of the gRPC service as a [`Refusal`].
+/// Every method returns the error of the gRPC service as a [`ApiError`].
 impl ApiState {
     pub(crate) async fn raise_event(
         &self,
@@ -31,7 +31,7 @@ impl ApiState {
         instance_id: String,
         name: String,
         input: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let raise = RaiseEventRequest {
             instance_id,
             name,
@@ -46,7 +46,7 @@ impl ApiState {
         hub: &str,
         instance_id: String,
         reason: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let suspend = SuspendRequest {
             instance_id,
             reason,
@@ -61,12 +61,12 @@ impl ApiState {
         hub: &str,
         key: &InstanceKey,
         reason: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         self.suspend(hub, key.id.as_str().to_owned(), reason)
             .await?;
         // The suspension is stored, so an error of this check is ignored.
         match self.look_up(key).await {
-            Ok(Some(view)) if view.status.is_terminal() => Err(Refusal::new(
+            Ok(Some(view)) if view.status.is_terminal() => Err(ApiError::new(
                 ErrorCode::FailedPrecondition,
                 "the instance finished before it could be suspended",
             )),
@@ -79,7 +79,7 @@ impl ApiState {
         hub: &str,
         instance_id: String,
         reason: Option<String>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let resume = ResumeRequest {
             instance_id,
             reason,
@@ -96,7 +96,7 @@ impl ApiState {
         key: &InstanceKey,
         output: Option<String>,
         recursive: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let before = self.look_up(key).await?.map(|view| view.created_at);
         let terminate = TerminateRequest {
             instance_id: key.id.as_str().to_owned(),
@@ -127,7 +127,7 @@ impl ApiState {
         instance_id: String,
         output: Option<String>,
         recursive: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ApiError> {
         let terminate = TerminateRequest {
             instance_id,
             output,
@@ -146,7 +146,7 @@ impl ApiState {
         instance_id: String,
         restart_with_new_instance_id: bool,
         trace: CallerTrace,
-    ) -> Result<String, Refusal> {
+    ) -> Result<String, ApiError> {
         let restart = RestartInstanceRequest {
             instance_id,
             restart_with_new_instance_id,
@@ -164,15 +164,15 @@ impl ApiState {
         hub: &str,
         original: &InstanceKey,
         copy: String,
-    ) -> Result<String, Refusal> {
+    ) -> Result<String, ApiError> {
         // Search results have no inputs.
         let view = self.look_up(original).await?;
-        let view = view.ok_or_else(|| Refusal::not_found("it has been purged"))?;
+        let view = view.ok_or_else(|| ApiError::not_found("it has been purged"))?;
         let kept = self
             .router()
             .keep_blob(original, view.input.as_deref())
             .await;
-        kept.map_err(|error| Refusal::new(ErrorCode::Unavailable, error.to_string()))?;
+        kept.map_err(|error| ApiError::new(ErrorCode::Unavailable, error.to_string()))?;
         let inspection = self.router().client(original).inspect(original).await?;
         let trace = inspection.and_then(|it| trace::successor(&it.parent_trace?, &copy));
         let input = view.input.map(|input| String::from_utf8(input.into()));
@@ -182,7 +182,7 @@ impl ApiState {
             version: view.version.as_deref().map(str::to_owned),
             input: input
                 .transpose()
-                .map_err(|_| Refusal::invalid("its input is not text"))?,
+                .map_err(|_| ApiError::invalid("its input is not text"))?,
             // An empty list replaces no instance.
             orchestration_id_reuse_policy: Some(OrchestrationIdReusePolicy::default()),
             tags: view.tags.as_deref().cloned().unwrap_or_default(),
@@ -201,7 +201,7 @@ impl ApiState {
         hub: &str,
         instance_id: String,
         recursive: bool,
-    ) -> Result<u64, Refusal> {
+    ) -> Result<u64, ApiError> {
         let purge = PurgeInstancesRequest {
             request: Some(purge_instances_request::Request::InstanceId(instance_id)),
             recursive,

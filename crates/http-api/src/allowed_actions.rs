@@ -6,7 +6,7 @@ use longhaul_http_types::{ActionPermit, Actions, BatchAction, ErrorCode, Status}
 use longhaul_partition::Inspection;
 use longhaul_types::Feature;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 use crate::state::ApiState;
 
@@ -23,7 +23,7 @@ pub(crate) fn status(view: &InstanceView, inspection: Option<&Inspection>) -> St
 }
 
 /// Returns the same as [`status`], and inspects the instance only if it is pending.
-pub(crate) async fn read_status(api: &ApiState, view: &InstanceView) -> Result<Status, Refusal> {
+pub(crate) async fn read_status(api: &ApiState, view: &InstanceView) -> Result<Status, ApiError> {
     let inspection = match render::status(view.status) {
         Status::Pending => api.router().client(&view.key).inspect(&view.key).await?,
         _ => None,
@@ -107,10 +107,10 @@ pub(crate) fn in_batch(action: BatchAction, status: Status) -> ActionPermit {
 ///
 /// # Errors
 /// `failed_precondition` with the reason, if the action is not allowed.
-pub(crate) fn check(permit: &ActionPermit) -> Result<(), Refusal> {
+pub(crate) fn check(permit: &ActionPermit) -> Result<(), ApiError> {
     match (permit.allowed, &permit.reason) {
         (true, _) => Ok(()),
-        (false, reason) => Err(Refusal::new(
+        (false, reason) => Err(ApiError::new(
             ErrorCode::FailedPrecondition,
             reason.clone().unwrap_or_default(),
         )),

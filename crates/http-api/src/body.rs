@@ -12,7 +12,7 @@ use longhaul_frontend::{BodyPermit, MessageMemory};
 use longhaul_http_types::ErrorCode;
 use tokio::time::timeout;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// The size limit for a body without a payload.
 pub(crate) const PLAIN_BYTES_MAX: usize = 2 << 20;
@@ -54,13 +54,13 @@ pub(crate) async fn read(
     body: Body,
     bytes_max: usize,
     permit: Option<&BodyPermit>,
-) -> Result<Vec<u8>, Refusal> {
+) -> Result<Vec<u8>, ApiError> {
     let declared = usize::try_from(HttpBody::size_hint(&body).lower()).unwrap_or(usize::MAX);
     let mut chunks = body.into_data_stream();
     let collecting = collect(&mut chunks, declared, bytes_max, permit);
     let collected = timeout(READ_TIMEOUT, collecting).await.map_err(|_| {
         let seconds = READ_TIMEOUT.as_secs();
-        Refusal::invalid(format!(
+        ApiError::invalid(format!(
             "the request body did not arrive within {seconds} seconds"
         ))
     })?;
@@ -79,29 +79,29 @@ async fn collect(
     declared: usize,
     bytes_max: usize,
     permit: Option<&BodyPermit>,
-) -> Result<Vec<u8>, Refusal> {
+) -> Result<Vec<u8>, ApiError> {
     admit(declared, bytes_max, permit)?;
     let mut content = Vec::with_capacity(declared);
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk
-            .map_err(|error| Refusal::invalid(format!("cannot read the request body: {error}")))?;
+            .map_err(|error| ApiError::invalid(format!("cannot read the request body: {error}")))?;
         admit(content.len() + chunk.len(), bytes_max, permit)?;
         content.extend_from_slice(&chunk);
     }
     Ok(content)
 }
 
-fn admit(bytes: usize, bytes_max: usize, permit: Option<&BodyPermit>) -> Result<(), Refusal> {
+fn admit(bytes: usize, bytes_max: usize, permit: Option<&BodyPermit>) -> Result<(), ApiError> {
     if bytes > bytes_max {
         let message =
             format!("the body of the request is too large: the limit is {bytes_max} bytes");
-        return Err(Refusal::invalid(message).hint(
+        return Err(ApiError::invalid(message).hint(
             "starts, events and signals must fit the task hub's payload limit and limits.message; most other requests are limited to 2 MiB",
         ));
     }
     if permit.is_some_and(|it| !it.grow_to(bytes as u64)) {
         let message = "this node has no memory available for the request body";
-        return Err(Refusal::new(ErrorCode::TooManyRequests, message)
+        return Err(ApiError::new(ErrorCode::TooManyRequests, message)
             .hint("retry with fewer concurrent requests, or raise memory.messages"));
     }
     Ok(())
@@ -150,7 +150,7 @@ mod tests {
         async fn handler(
             Extension(permit): Extension<Arc<BodyPermit>>,
             body: Body,
-        ) -> Result<Vec<u8>, Refusal> {
+        ) -> Result<Vec<u8>, ApiError> {
             read(body, PLAIN_BYTES_MAX, Some(&*permit)).await
         }
         let memory = MessageMemory::new(MEMORY);

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// Maximum number of concurrent searches. Each one may keep a core busy on every node.
 const AT_ONCE: usize = 2;
@@ -32,7 +32,7 @@ impl Budget {
     }
 
     /// Takes one search from the budget. The caller must hold the permit until its search ends.
-    pub(crate) async fn take(&self) -> Result<SemaphorePermit<'_>, Refusal> {
+    pub(crate) async fn take(&self) -> Result<SemaphorePermit<'_>, ApiError> {
         if !self.spend() {
             return Err(spent());
         }
@@ -53,8 +53,8 @@ impl Budget {
     }
 }
 
-fn spent() -> Refusal {
-    Refusal::new(ErrorCode::TooManyRequests, "too many searches on this node")
+fn spent() -> ApiError {
+    ApiError::new(ErrorCode::TooManyRequests, "too many searches on this node")
         .hint("retry in a second, or raise dashboard.searches_per_second")
 }
 

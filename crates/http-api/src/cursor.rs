@@ -9,7 +9,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use longhaul_engine::query::TimePosition;
 use longhaul_types::{InstanceId, Timestamp};
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// Encodes a position in a list that is ordered by creation time.
 pub(crate) fn of_position(position: &TimePosition) -> String {
@@ -21,7 +21,7 @@ pub(crate) fn of_position(position: &TimePosition) -> String {
 ///
 /// # Errors
 /// `invalid_argument`, if the text is not such a cursor.
-pub(crate) fn position(cursor: &str) -> Result<TimePosition, Refusal> {
+pub(crate) fn position(cursor: &str) -> Result<TimePosition, ApiError> {
     let text = open(cursor)?;
     let mut parts = text.splitn(3, '.');
     let at = Timestamp {
@@ -44,19 +44,19 @@ pub(crate) fn seal(text: &str) -> String {
 ///
 /// # Errors
 /// `invalid_argument`, if the text is not a cursor.
-pub(crate) fn open(cursor: &str) -> Result<String, Refusal> {
+pub(crate) fn open(cursor: &str) -> Result<String, ApiError> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(cursor);
     let text = bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok());
     text.ok_or_else(invalid)
 }
 
-fn number<N: FromStr>(part: Option<&str>) -> Result<N, Refusal> {
+fn number<N: FromStr>(part: Option<&str>) -> Result<N, ApiError> {
     let number = part.and_then(|part| part.parse().ok());
     number.ok_or_else(invalid)
 }
 
-fn invalid() -> Refusal {
-    Refusal::invalid("the cursor is not valid for this list")
+fn invalid() -> ApiError {
+    ApiError::invalid("the cursor is not valid for this list")
         .about("cursor")
         .hint("send `next` of the previous page unchanged, or omit the cursor to start from the beginning")
 }

@@ -1,4 +1,4 @@
-//! Extractors for JSON bodies and query parameters that report errors as [`Refusal`].
+//! Extractors for JSON bodies and query parameters that report errors as [`ApiError`].
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use http::request::Parts;
 use longhaul_frontend::BodyPermit;
 use serde::de::DeserializeOwned;
 
+use crate::api_error::ApiError;
 use crate::body::{self, HasPayload};
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Extracts a JSON body.
@@ -24,9 +24,9 @@ pub(crate) struct OptionalBody<T>(pub(crate) T);
 pub(crate) struct Query<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequest<ApiState> for Body<T> {
-    type Rejection = Refusal;
+    type Rejection = ApiError;
 
-    async fn from_request(request: Request, state: &ApiState) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, state: &ApiState) -> Result<Self, ApiError> {
         let request = buffer(request, state).await?;
         let axum::Json(body) = axum::Json::from_request(request, state).await?;
         Ok(Self(body))
@@ -34,9 +34,9 @@ impl<T: DeserializeOwned> FromRequest<ApiState> for Body<T> {
 }
 
 impl<T: DeserializeOwned + Default> FromRequest<ApiState> for OptionalBody<T> {
-    type Rejection = Refusal;
+    type Rejection = ApiError;
 
-    async fn from_request(request: Request, state: &ApiState) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, state: &ApiState) -> Result<Self, ApiError> {
         let request = buffer(request, state).await?;
         if request.body().size_hint().exact() == Some(0) {
             return Ok(Self(T::default()));
@@ -47,7 +47,7 @@ impl<T: DeserializeOwned + Default> FromRequest<ApiState> for OptionalBody<T> {
 }
 
 /// Reads the body of a request into memory, within the limits of its route.
-async fn buffer(mut request: Request, api: &ApiState) -> Result<Request, Refusal> {
+async fn buffer(mut request: Request, api: &ApiState) -> Result<Request, ApiError> {
     let permit = request.extensions().get::<Arc<BodyPermit>>().cloned();
     let is_public = request.extensions().get::<Permitted>().is_none();
     let has_payload = request.extensions().get::<HasPayload>().is_some();
@@ -74,9 +74,9 @@ where
     T: DeserializeOwned,
     S: Send + Sync,
 {
-    type Rejection = Refusal;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let axum::extract::Query(query) =
             axum::extract::Query::from_request_parts(parts, state).await?;
         Ok(Self(query))

@@ -16,7 +16,7 @@ use tower::ServiceExt;
 
 use crate::access::Exposure;
 use crate::accounts::OverTls;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::{Api, routes};
 
 /// Forwards requests to the API while it is available, and refuses them otherwise. Cheap to clone.
@@ -67,7 +67,7 @@ async fn forward(
     let routes = late.0.read().clone();
     match routes {
         Some(routes) => routes.oneshot(request).await.into_response(),
-        None => Refusal::new(ErrorCode::Unavailable, "this node is starting or stopping")
+        None => ApiError::new(ErrorCode::Unavailable, "this node is starting or stopping")
             .hint("retry in a moment, or use another node")
             .into_response(),
     }

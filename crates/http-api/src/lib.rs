@@ -19,6 +19,7 @@ mod accounts;
 mod actions;
 mod agent;
 mod allowed_actions;
+mod api_error;
 mod assets;
 mod attention;
 mod audit;
@@ -41,7 +42,6 @@ mod new_hub;
 mod permissions;
 mod queues;
 mod recent_failures;
-mod refusal;
 mod render;
 mod retry;
 mod rewinds;
@@ -63,7 +63,7 @@ pub use cluster_admin::ClusterAdmin;
 pub use connecting::{Connecting, PortTls, trust};
 pub use late::LateApi;
 pub use state::{
-    Calls, Diagnose, HubRefusal, Hubs, OwnSettings, RenewBases, SetLogLevel, Settings, Setup,
+    Calls, Diagnose, HubChangeError, Hubs, OwnSettings, RenewBases, SetLogLevel, Settings, Setup,
 };
 
 use axum::{Router, middleware};

@@ -14,9 +14,9 @@ use longhaul_auth::{
 };
 use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview, Redact};
 
+use crate::api_error::ApiError;
 use crate::audit;
 use crate::cause_alias::CauseAliases;
-use crate::refusal::Refusal;
 
 /// The caller of a request that was let through.
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub(crate) async fn check(
     let route = route.as_ref().map_or("", MatchedPath::as_str);
     let Some(rule) = calls::http(request.method().as_str(), route) else {
         // A test makes sure that there is no such route.
-        let refusal = Refusal::new(
+        let refusal = ApiError::new(
             ErrorCode::PermissionDenied,
             "this route has no permission rule",
         );
@@ -57,10 +57,10 @@ pub(crate) async fn check(
     audit::as_caller(identity, audit::with_notes(notes, next.run(request))).await
 }
 
-fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Refusal> {
+fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), ApiError> {
     let caller = request.extensions().get::<SignIn>().cloned();
     let SignIn(caller) = caller.ok_or_else(|| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::Unauthenticated,
             "the request has not been authenticated",
         )
@@ -69,7 +69,7 @@ fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Ref
     let checked = caller.check(route.rule.needs, &route.hub);
     checked.map_err(|forbidden| match caller.credential.kind {
         CredentialKind::None if !longhaul_auth::is_internal_hub(&route.hub) => sign_in_first(),
-        _ => Refusal::new(ErrorCode::PermissionDenied, forbidden.0),
+        _ => ApiError::new(ErrorCode::PermissionDenied, forbidden.0),
     })?;
     let admitted = admit(
         &caller,
@@ -79,7 +79,7 @@ fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Ref
             ""
         },
     );
-    admitted.map_err(|reason| Refusal::new(ErrorCode::TooManyRequests, reason))?;
+    admitted.map_err(|reason| ApiError::new(ErrorCode::TooManyRequests, reason))?;
     request.extensions_mut().insert(Permitted(caller));
     request.extensions_mut().insert(route.clone());
     Ok(())
@@ -108,16 +108,16 @@ async fn route_of(request: &mut Request, rule: Rule, is_of_azure: bool) -> Route
     }
 }
 
-fn refused(error: &SignInError) -> Refusal {
+fn refused(error: &SignInError) -> ApiError {
     let code = match error {
         SignInError::Missing(_) | SignInError::Invalid(_) => ErrorCode::Unauthenticated,
         SignInError::Unavailable(_) => ErrorCode::Unavailable,
     };
-    Refusal::new(code, error.to_string())
+    ApiError::new(code, error.to_string())
 }
 
-fn sign_in_first() -> Refusal {
-    Refusal::new(ErrorCode::Unauthenticated, "this request requires authentication").hint(
+fn sign_in_first() -> ApiError {
+    ApiError::new(ErrorCode::Unauthenticated, "this request requires authentication").hint(
         "sign in to the dashboard; for the CLI, set LONGHAUL_KEY_FILE, or save an API key with `longhaul context add`",
     )
 }
@@ -151,7 +151,7 @@ impl Permitted {
     ///
     /// # Errors
     /// `permission_denied`.
-    pub(crate) fn need_figures(&self, hub: &str) -> Result<(), Refusal> {
+    pub(crate) fn need_figures(&self, hub: &str) -> Result<(), ApiError> {
         match self.sees(hub) {
             true => Ok(()),
             false => self.need(Right::Read, hub),
@@ -216,10 +216,10 @@ impl Permitted {
     ///
     /// # Errors
     /// `permission_denied`.
-    pub(crate) fn need(&self, right: Right, hub: &str) -> Result<(), Refusal> {
+    pub(crate) fn need(&self, right: Right, hub: &str) -> Result<(), ApiError> {
         match self.in_hub(hub).has(right) {
             true => Ok(()),
-            false => Err(Refusal::new(
+            false => Err(ApiError::new(
                 ErrorCode::PermissionDenied,
                 missing(&self.0, right, hub),
             )),
@@ -259,11 +259,11 @@ fn missing(caller: &Caller, right: Right, hub: &str) -> String {
 }
 
 impl<S: Sync> FromRequestParts<S> for Permitted {
-    type Rejection = Refusal;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, ApiError> {
         let caller = parts.extensions.get::<Self>().cloned();
-        caller.ok_or_else(|| Refusal::new(ErrorCode::Internal, "the caller was not checked"))
+        caller.ok_or_else(|| ApiError::new(ErrorCode::Internal, "the caller was not checked"))
     }
 }
 

@@ -8,8 +8,8 @@ use longhaul_engine::query::{Span, StatusSet};
 use longhaul_engine::search::{InstanceSearch, Order, Parent};
 use longhaul_http_types::Cause;
 
+use crate::api_error::ApiError;
 use crate::breakdown::{CauseCounts, add_steps};
-use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
 use crate::state::{ApiState, Hub};
@@ -35,7 +35,7 @@ pub(crate) async fn causes(api: &ApiState, hubs: &[Hub], minutes: u32) -> Option
     (is_complete || !causes.is_empty()).then_some(causes)
 }
 
-async fn find(api: &ApiState, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, Refusal> {
+async fn find(api: &ApiState, hub: &Hub, minutes: u32) -> Result<Vec<Cause>, ApiError> {
     let to = api.now();
     let (now, nanos) = to.parts();
     let from = longhaul_http_types::Time::new(now - i64::from(minutes) * 60, nanos);

@@ -11,7 +11,7 @@ use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_http_types::{ErrorCode, Phrase, Retried, Time, phrase};
 use longhaul_partition::Awaited;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 use crate::state::ApiState;
 use crate::steps::Run;
@@ -37,7 +37,7 @@ pub(crate) async fn now(
     api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
-) -> Result<Retried, Refusal> {
+) -> Result<Retried, ApiError> {
     match hasten(api, key, timers).await? {
         (retried, uncertain)
             if retried.steps + retried.parked == 0 && retried.mismatched.is_none() =>
@@ -60,7 +60,7 @@ pub(crate) async fn held(
     api: &ApiState,
     key: &InstanceKey,
     next: NextMismatch,
-) -> Result<Retried, Refusal> {
+) -> Result<Retried, ApiError> {
     let Some(mismatched) = redeliver_held(api, key, next).await? else {
         let for_entity = waits_for_held_entity(api, key).await;
         return Err(for_entity.unwrap_or_else(|| nothing_is_held(key)));
@@ -76,7 +76,10 @@ pub(crate) async fn held(
 }
 
 /// Returns whether an instance has held work, or has too many activities to tell.
-pub(crate) async fn may_have_held_work(api: &ApiState, key: &InstanceKey) -> Result<bool, Refusal> {
+pub(crate) async fn may_have_held_work(
+    api: &ApiState,
+    key: &InstanceKey,
+) -> Result<bool, ApiError> {
     if !hub_holds(api, key) {
         return Ok(false);
     }
@@ -99,13 +102,13 @@ async fn redeliver_held(
     api: &ApiState,
     key: &InstanceKey,
     next: NextMismatch,
-) -> Result<Option<u64>, Refusal> {
+) -> Result<Option<u64>, ApiError> {
     let items = api.router().client(key).retry_held(key, next).await?;
     Ok((items > 0).then_some(items.into()))
 }
 
 /// Returns the error for an instance without held work of its own, if it waits for an entity that has some.
-async fn waits_for_held_entity(api: &ApiState, key: &InstanceKey) -> Option<Refusal> {
+async fn waits_for_held_entity(api: &ApiState, key: &InstanceKey) -> Option<ApiError> {
     if key.id.is_entity() || !hub_holds(api, key) {
         return None;
     }
@@ -113,13 +116,13 @@ async fn waits_for_held_entity(api: &ApiState, key: &InstanceKey) -> Option<Refu
     let flag = flags.remove(key).filter(|it| it.reason == Reason::Held)?;
     let message =
         "nothing is held in this instance, but it waits for an entity whose operations are held";
-    Some(Refusal::new(ErrorCode::FailedPrecondition, message).hint(phrase!(
+    Some(ApiError::new(ErrorCode::FailedPrecondition, message).hint(phrase!(
         "run `longhaul instance why` to see the ID of the {name} entity, and pass that to `longhaul entity retry`",
         name = Phrase::name(&flag.name)
     )))
 }
 
-fn nothing_is_held(key: &InstanceKey) -> Refusal {
+fn nothing_is_held(key: &InstanceKey) -> ApiError {
     let (noun, hint) = match key.id.is_entity() {
         true => (
             "entity",
@@ -131,7 +134,7 @@ fn nothing_is_held(key: &InstanceKey) -> Refusal {
         ),
     };
     let message = format!("nothing is held in {noun} {:?}", key.id.as_str());
-    Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint)
+    ApiError::new(ErrorCode::FailedPrecondition, message).hint(hint)
 }
 
 /// Has a worker replay a running instance, and also retries any of its work that waits for another attempt.
@@ -142,14 +145,14 @@ pub(crate) async fn with_replay(
     api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
-) -> Result<Retried, Refusal> {
+) -> Result<Retried, ApiError> {
     let force = Command::ForceTurn { key: key.clone() };
     if api.router().client(key).propose(force).await? != Reply::Done {
         let id = key.id.as_str();
         let message = format!(
             "cannot replay instance {id:?}: only running instances can be replayed, and not those of Durable Functions"
         );
-        return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+        return Err(ApiError::new(ErrorCode::FailedPrecondition, message)
             .about("replay")
             .hint("run `longhaul instance why` to see what the instance is waiting for"));
     }
@@ -165,7 +168,7 @@ async fn hasten(
     api: &ApiState,
     key: &InstanceKey,
     timers: Timers,
-) -> Result<(Retried, Option<Phrase>), Refusal> {
+) -> Result<(Retried, Option<Phrase>), ApiError> {
     let client = api.router().client(key);
     let (mut steps, mut uncertain) = (0, None);
     if !key.id.is_entity()
@@ -233,8 +236,8 @@ fn timers_created_after(runs: Vec<Bytes>, time: Time) -> Vec<i32> {
     later.collect()
 }
 
-fn nothing_waits(uncertain: Option<Phrase>) -> Refusal {
-    let refusal = |message| Refusal::new(ErrorCode::FailedPrecondition, message);
+fn nothing_waits(uncertain: Option<Phrase>) -> ApiError {
+    let refusal = |message| ApiError::new(ErrorCode::FailedPrecondition, message);
     match uncertain {
         Some(name) => refusal(
             "its timer follows a failure, but is not known to be the backoff before a retry, so it only fires if you force it",

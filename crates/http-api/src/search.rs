@@ -12,8 +12,8 @@ use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_routing::{Router, share_of};
 use longhaul_types::{HubId, InstanceId};
 
+use crate::api_error::ApiError;
 use crate::filter::Filter;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Maximum number of rounds for one page. After that, the page is returned even if it has few instances or none.
@@ -35,7 +35,7 @@ pub(crate) async fn search(
     direction: Direction,
     beyond: Option<TimePosition>,
     limit: usize,
-) -> Result<Found, Refusal> {
+) -> Result<Found, ApiError> {
     let homes = router.all();
     let share = share_of(limit, homes.len());
     let asked = homes
@@ -95,7 +95,7 @@ pub(crate) async fn visit(
     wanted: &InstanceSearch,
     limit: usize,
     mut take: impl FnMut(&InstanceView),
-) -> Result<Option<TimePosition>, Refusal> {
+) -> Result<Option<TimePosition>, ApiError> {
     let mut next = None;
     for _ in 0..limit.div_ceil(VISITED_AT_ONCE) {
         let found = search(router, wanted, Direction::Backwards, next, VISITED_AT_ONCE).await?;
@@ -114,7 +114,7 @@ pub(crate) async fn each(
     hub: HubId,
     filter: &Filter,
     take: impl FnMut(&InstanceView),
-) -> Result<Option<TimePosition>, Refusal> {
+) -> Result<Option<TimePosition>, ApiError> {
     let wanted = filter.wanted(hub);
     if let Some(id) = filter.only() {
         let found = only(api.router(), id, &wanted).await?;
@@ -130,7 +130,7 @@ pub(crate) async fn only(
     router: &Router,
     id: &InstanceId,
     wanted: &InstanceSearch,
-) -> Result<Option<InstanceView>, Refusal> {
+) -> Result<Option<InstanceView>, ApiError> {
     let key = InstanceKey::new(wanted.hub, id.clone());
     let client = router.client(&key);
     let Some(view) = client.view(&key).await?.filter(|it| wanted.admits_view(it)) else {

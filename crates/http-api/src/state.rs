@@ -26,11 +26,11 @@ use tower::util::BoxCloneSyncService;
 
 use crate::access::AllowedHosts;
 use crate::accounts::Accounts;
+use crate::api_error::ApiError;
 use crate::budget::Budget;
 use crate::cache::Cache;
 use crate::cluster_admin::ClusterAdmin;
 use crate::connecting::Connecting;
-use crate::refusal::Refusal;
 use crate::routes;
 use crate::steps::origin::Origin;
 
@@ -117,7 +117,7 @@ pub trait Hubs: Send + Sync + 'static {
         &self,
         name: &HubName,
         change: &longhaul_http_types::HubChange,
-    ) -> Result<RetentionAges, HubRefusal>;
+    ) -> Result<RetentionAges, HubChangeError>;
 
     /// Whether task hubs are created on first use.
     fn is_dynamic(&self) -> bool;
@@ -129,20 +129,20 @@ pub trait Hubs: Send + Sync + 'static {
     fn settings(&self, name: &HubName) -> OwnSettings;
 
     /// Creates a task hub if it does not exist, even if clients may not create any.
-    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubRefusal>>;
+    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubChangeError>>;
 
     /// Changes the settings of a task hub.
     fn change(
         &self,
         name: HubName,
         change: &longhaul_http_types::HubChange,
-    ) -> BoxFuture<'static, Result<(), HubRefusal>>;
+    ) -> BoxFuture<'static, Result<(), HubChangeError>>;
 
     /// Returns the task queues of a task hub, with all changes that were committed before the call.
     fn newest_queues(
         &self,
         name: HubName,
-    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubRefusal>>;
+    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubChangeError>>;
 
     /// Changes them if they still have the revision `base`. Returns whether they had.
     fn change_queues(
@@ -150,10 +150,10 @@ pub trait Hubs: Send + Sync + 'static {
         name: HubName,
         base: u64,
         change: Change,
-    ) -> BoxFuture<'static, Result<bool, HubRefusal>>;
+    ) -> BoxFuture<'static, Result<bool, HubChangeError>>;
 
     /// Deletes a task hub, even if clients may not delete any.
-    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>>;
+    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubChangeError>>;
 }
 
 /// The settings that a task hub can have of its own.
@@ -171,7 +171,7 @@ pub struct OwnSettings {
 
 /// The reason why a task hub was not created, changed or deleted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum HubRefusal {
+pub enum HubChangeError {
     /// A value is invalid. Nothing has changed.
     #[error("{reason}")]
     Invalid {
@@ -188,12 +188,12 @@ pub enum HubRefusal {
     Unavailable(String),
 }
 
-impl From<HubRefusal> for Refusal {
-    fn from(refusal: HubRefusal) -> Self {
+impl From<HubChangeError> for ApiError {
+    fn from(refusal: HubChangeError) -> Self {
         match refusal {
-            HubRefusal::Invalid { field, reason } => Self::invalid(reason).about(field),
-            HubRefusal::NotNow(reason) => Self::new(ErrorCode::FailedPrecondition, reason),
-            HubRefusal::Unavailable(reason) => Self::new(ErrorCode::Unavailable, reason),
+            HubChangeError::Invalid { field, reason } => Self::invalid(reason).about(field),
+            HubChangeError::NotNow(reason) => Self::new(ErrorCode::FailedPrecondition, reason),
+            HubChangeError::Unavailable(reason) => Self::new(ErrorCode::Unavailable, reason),
         }
     }
 }
@@ -305,7 +305,7 @@ impl ApiState {
     }
 
     /// Returns the task hub for batch jobs. Creates it for the first job.
-    pub(crate) async fn make_jobs_hub(&self) -> Result<HubId, Refusal> {
+    pub(crate) async fn make_jobs_hub(&self) -> Result<HubId, ApiError> {
         if let Some(hub) = self.jobs_hub() {
             return Ok(hub);
         }
@@ -348,7 +348,7 @@ impl ApiState {
     }
 
     /// Returns the newest figures and the health of the cluster, cached for all event streams.
-    pub(crate) async fn pulse(&self) -> Result<(OverviewPoint, Severity), Refusal> {
+    pub(crate) async fn pulse(&self) -> Result<(OverviewPoint, Severity), ApiError> {
         let find = routes::pulse(self);
         self.0.pulse.get((), PULSE_AGE, find).await
     }
@@ -411,9 +411,9 @@ impl ApiState {
     ///
     /// # Errors
     /// `not_found`, if there is no task hub of this name.
-    pub(crate) fn hub(&self, name: &str) -> Result<Hub, Refusal> {
+    pub(crate) fn hub(&self, name: &str) -> Result<Hub, ApiError> {
         let parsed = HubName::parse(name)
-            .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("hub"))?;
+            .map_err(|invalid| ApiError::invalid(invalid.to_string()).about("hub"))?;
         let id = self.hubs().resolve(&parsed);
         let Some(id) = id.filter(|_| !longhaul_auth::is_internal_hub(name)) else {
             return Err(self.no_hub(name));
@@ -422,12 +422,12 @@ impl ApiState {
         Ok(Hub { id, name })
     }
 
-    fn no_hub(&self, name: &str) -> Refusal {
+    fn no_hub(&self, name: &str) -> ApiError {
         let hint = match self.hubs().is_dynamic() {
             true => "it is created when an application first uses it",
             false => "create it with `longhaul hub create`, or add it to hubs.create",
         };
-        Refusal::not_found(format!("there is no task hub named {name}"))
+        ApiError::not_found(format!("there is no task hub named {name}"))
             .about("hub")
             .hint(phrase!("{hint}; `longhaul hub list` shows yours", hint))
     }
@@ -440,8 +440,8 @@ impl ApiState {
         self.router().client(key).view(key).await
     }
 
-    pub(crate) fn no_instance(&self, hub: &Hub, id: &InstanceId) -> Refusal {
-        Refusal::not_found(format!(
+    pub(crate) fn no_instance(&self, hub: &Hub, id: &InstanceId) -> ApiError {
+        ApiError::not_found(format!(
             "there is no instance {id} in task hub {}",
             hub.name
         ))
@@ -467,7 +467,7 @@ impl ApiState {
     }
 
     /// Returns workers and backlog of one task hub or of all. The data is at most 500 ms old.
-    pub(crate) async fn work(&self, hub: Option<HubId>) -> Result<Arc<admin::Work>, Refusal> {
+    pub(crate) async fn work(&self, hub: Option<HubId>) -> Result<Arc<admin::Work>, ApiError> {
         let ask = async {
             let request = admin::GetWorkRequest {
                 hub_id: hub.map_or(0, |hub| hub.0),
@@ -479,7 +479,7 @@ impl ApiState {
 
     /// Returns the number of instances of a task hub by status, cached for one second. If the count is slow twice in a
     /// row, it is cached for 50 times its duration.
-    pub(crate) async fn counts(&self, hub: HubId) -> Result<StatusCounts, Refusal> {
+    pub(crate) async fn counts(&self, hub: HubId) -> Result<StatusCounts, ApiError> {
         let count = async {
             let as_of = self.now();
             let homes = self.router().all();
@@ -518,11 +518,11 @@ fn jobs_hub_name() -> HubName {
 }
 
 /// Creates a gRPC request with the header that names the task hub.
-pub(crate) fn to_hub<M>(hub: &str, message: M) -> Result<tonic::Request<M>, Refusal> {
+pub(crate) fn to_hub<M>(hub: &str, message: M) -> Result<tonic::Request<M>, ApiError> {
     let mut request = tonic::Request::new(message);
     let name = hub
         .parse()
-        .map_err(|_| Refusal::invalid("the name of the task hub is not valid in a header"))?;
+        .map_err(|_| ApiError::invalid("the name of the task hub is not valid in a header"))?;
     request.metadata_mut().insert("taskhub", name);
     request.extensions_mut().insert(crate::audit::notes());
     if let Some(caller) = crate::audit::caller() {

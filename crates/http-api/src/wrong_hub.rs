@@ -8,8 +8,8 @@ use longhaul_engine::InstanceKey;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_types::InstanceId;
 
+use crate::api_error::ApiError;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::state::{ApiState, Hub};
 
 /// Maximum number of task hubs that are checked.
@@ -23,7 +23,7 @@ pub(crate) async fn not_found(
     caller: &Permitted,
     hub: &Hub,
     id: &InstanceId,
-) -> Refusal {
+) -> ApiError {
     let mut others = api.hubs().list();
     others
         .retain(|(other, name)| *other != hub.id && caller.in_hub(name.as_str()).has(Right::Read));

@@ -53,7 +53,7 @@ pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
 pub use rewinds::{
     AdvisedRewind, CheckedRewind, Compensations, Descendant, Descendants, Hazard, Parent,
-    RewindPreview, RewindRefusal,
+    RewindPreview, RewindRejection,
 };
 pub use router::{ClusterSetup, Router, RouterSetup};
 pub use shares::share_of;

@@ -34,7 +34,7 @@ const ADVISED_MAX: usize = 20;
 
 /// The reason why a rewind is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RewindRefusal {
+pub enum RewindRejection {
     /// The instance does not exist.
     NotFound,
     /// Not all nodes know the options.
@@ -66,7 +66,7 @@ pub struct RewindPreview {
     pub plan: RewindPlan,
     /// The effects on its descendants.
     pub descendants: Descendants,
-    /// The reason why the rewind is refused as [`RewindRefusal::Unsafe`].
+    /// The reason why the rewind is refused as [`RewindRejection::Unsafe`].
     pub hazard: Option<Hazard>,
 }
 
@@ -221,10 +221,10 @@ impl RewindPreview {
     /// Accepts the rewind with the options of this preview.
     ///
     /// # Errors
-    /// [`RewindRefusal::Unsafe`].
-    pub fn accept(self, options: RewindOptions) -> Result<CheckedRewind, RewindRefusal> {
+    /// [`RewindRejection::Unsafe`].
+    pub fn accept(self, options: RewindOptions) -> Result<CheckedRewind, RewindRejection> {
         match self.hazard {
-            Some(hazard) => Err(RewindRefusal::Unsafe(Box::new(hazard))),
+            Some(hazard) => Err(RewindRejection::Unsafe(Box::new(hazard))),
             None => Ok(CheckedRewind {
                 options,
                 execution: self.execution,
@@ -243,14 +243,14 @@ impl Router {
         key: &InstanceKey,
         execution: &ExecutionId,
         options: RewindOptions,
-    ) -> Result<Result<CheckedRewind, RewindRefusal>, ReadError> {
+    ) -> Result<Result<CheckedRewind, RewindRejection>, ReadError> {
         let preview =
             self.preview_rewind(key, (&options, Compensations::Possible), Timestamp::EPOCH);
         Ok(match preview.await? {
             Ok(preview) => preview.accept(options),
             // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it refuses the command,
             // because no instance has the new execution, even if it has failed in the meantime.
-            Err(RewindRefusal::NotFound | RewindRefusal::Obstacle(_)) => Ok(CheckedRewind {
+            Err(RewindRejection::NotFound | RewindRejection::Obstacle(_)) => Ok(CheckedRewind {
                 options,
                 execution: execution.clone(),
             }),
@@ -258,7 +258,7 @@ impl Router {
         })
     }
 
-    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of [`RewindRefusal::Unsafe`], the
+    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of [`RewindRejection::Unsafe`], the
     /// preview has a hazard.
     ///
     /// # Errors
@@ -268,14 +268,14 @@ impl Router {
         key: &InstanceKey,
         (options, compensations): (&RewindOptions, Compensations),
         now: Timestamp,
-    ) -> Result<Result<RewindPreview, RewindRefusal>, ReadError> {
+    ) -> Result<Result<RewindPreview, RewindRejection>, ReadError> {
         if options.drop_kept_events
             && let Err(missing) = self.require(Feature::AcknowledgedEvents)
         {
-            return Ok(Err(RewindRefusal::NeedsUpgrade(missing)));
+            return Ok(Err(RewindRejection::NeedsUpgrade(missing)));
         }
         let Some((view, subject)) = self.rewind_subject(key).await? else {
-            return Ok(Err(RewindRefusal::NotFound));
+            return Ok(Err(RewindRejection::NotFound));
         };
         if options.reopen
             && let Some(refusal) = self.refusal_of_parent(&view).await?
@@ -284,14 +284,14 @@ impl Router {
         }
         let plan = match self.plan(&subject, options, now) {
             Ok(plan) => plan,
-            Err(obstacle) => return Ok(Err(RewindRefusal::Obstacle(obstacle))),
+            Err(obstacle) => return Ok(Err(RewindRejection::Obstacle(obstacle))),
         };
         if options
             .if_execution
             .as_ref()
             .is_some_and(|it| *it != view.execution)
         {
-            return Ok(Err(RewindRefusal::Obstacle(Obstacle::ExecutionChanged)));
+            return Ok(Err(RewindRejection::Obstacle(Obstacle::ExecutionChanged)));
         }
         let descendants = self.descendants(&view, plan.children.clone(), now).await?;
         let mut preview = RewindPreview {
@@ -460,13 +460,13 @@ impl Router {
     async fn refusal_of_parent(
         &self,
         view: &InstanceView,
-    ) -> Result<Option<RewindRefusal>, ReadError> {
+    ) -> Result<Option<RewindRejection>, ReadError> {
         if !view.status.is_terminal() || view.status == Status::Failed {
             return Ok(None);
         }
         let parent = self.parent_by_view(view).await?;
         let parent = parent.filter(|it| it.call.has_result());
-        Ok(parent.map(|it| RewindRefusal::ParentHasResult {
+        Ok(parent.map(|it| RewindRejection::ParentHasResult {
             parent: it.instance,
             status: it.status,
             step: Box::new(it.call.step),

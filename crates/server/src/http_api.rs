@@ -9,7 +9,9 @@ use longhaul_config::{Anonymous, ByteCount, Config, Loaded};
 use longhaul_gateway::Gateway;
 use longhaul_gateway::auth::NodeAccounts;
 use longhaul_gateway::sdk_service::SdkService;
-use longhaul_http_api::{Api, Calls, Diagnose, HubRefusal, LateApi, OwnSettings, Settings, Setup};
+use longhaul_http_api::{
+    Api, Calls, Diagnose, HubChangeError, LateApi, OwnSettings, Settings, Setup,
+};
 use longhaul_http_types as api;
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_node::Node;
@@ -172,7 +174,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         &self,
         name: &HubName,
         change: &api::HubChange,
-    ) -> Result<RetentionAges, HubRefusal> {
+    ) -> Result<RetentionAges, HubChangeError> {
         let changes = hub_change::parse(change, self.message_max)?.into_iter();
         let settings = changes.fold(self.registry.settings(name), |all, it| all.with(it));
         Ok(match settings.retention {
@@ -199,7 +201,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         }
     }
 
-    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubRefusal>> {
+    fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubChangeError>> {
         let registry = self.registry.clone();
         async move { registry.create(&name).await.map_err(refused) }.boxed()
     }
@@ -208,7 +210,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         &self,
         name: HubName,
         change: &api::HubChange,
-    ) -> BoxFuture<'static, Result<(), HubRefusal>> {
+    ) -> BoxFuture<'static, Result<(), HubChangeError>> {
         let (registry, settings) = (
             self.registry.clone(),
             hub_change::parse(change, self.message_max),
@@ -225,7 +227,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
     fn newest_queues(
         &self,
         name: HubName,
-    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubRefusal>> {
+    ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubChangeError>> {
         let registry = self.registry.clone();
         async move { registry.newest_queues(&name).await.map_err(refused) }.boxed()
     }
@@ -235,7 +237,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         name: HubName,
         base: u64,
         change: Change,
-    ) -> BoxFuture<'static, Result<bool, HubRefusal>> {
+    ) -> BoxFuture<'static, Result<bool, HubChangeError>> {
         let registry = self.registry.clone();
         async move {
             registry
@@ -246,16 +248,16 @@ impl longhaul_http_api::Hubs for ShownHubs {
         .boxed()
     }
 
-    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubRefusal>> {
+    fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubChangeError>> {
         let registry = self.registry.clone();
         async move { registry.delete(&name).await.map_err(refused) }.boxed()
     }
 }
 
-fn refused(error: HubError) -> HubRefusal {
+fn refused(error: HubError) -> HubChangeError {
     match error {
-        HubError::Full { .. } | HubError::QueuesFull => HubRefusal::NotNow(error.to_string()),
-        HubError::Unavailable(_) => HubRefusal::Unavailable(error.to_string()),
+        HubError::Full { .. } | HubError::QueuesFull => HubChangeError::NotNow(error.to_string()),
+        HubError::Unavailable(_) => HubChangeError::Unavailable(error.to_string()),
     }
 }
 

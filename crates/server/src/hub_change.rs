@@ -2,7 +2,7 @@
 
 use longhaul_cluster::catalog::{HubSetting, Keep};
 use longhaul_config::{AGE_MAX, Age, ByteCount, Value};
-use longhaul_http_api::HubRefusal;
+use longhaul_http_api::HubChangeError;
 use longhaul_http_types::HubChange;
 use longhaul_types::{OnCodeMismatch, duration, excerpt};
 
@@ -16,12 +16,12 @@ const DEFAULT: &str = "default";
 pub(crate) fn parse(
     change: &HubChange,
     message_max: ByteCount,
-) -> Result<Vec<HubSetting>, HubRefusal> {
+) -> Result<Vec<HubSetting>, HubChangeError> {
     let mut settings = Vec::new();
     // This comes first, because it needs the latest release. A cluster that rejects it has then changed nothing.
     if let Some(text) = &change.on_code_mismatch {
         let choice = unless_default(text, on_code_mismatch);
-        let choice = choice.map_err(|reason| HubRefusal::Invalid {
+        let choice = choice.map_err(|reason| HubChangeError::Invalid {
             field: "onCodeMismatch",
             reason,
         })?;
@@ -29,7 +29,7 @@ pub(crate) fn parse(
     }
     if let Some(text) = &change.payload_limit {
         let bytes = unless_default(text, |text| payload_bytes(text, message_max));
-        let bytes = bytes.map_err(|reason| HubRefusal::Invalid {
+        let bytes = bytes.map_err(|reason| HubChangeError::Invalid {
             field: "payloadLimit",
             reason,
         })?;
@@ -37,14 +37,14 @@ pub(crate) fn parse(
     }
     if let Some(text) = &change.retention {
         let keep = unless_default(text, retention);
-        let keep = keep.map_err(|reason| HubRefusal::Invalid {
+        let keep = keep.map_err(|reason| HubChangeError::Invalid {
             field: "retention",
             reason,
         })?;
         settings.push(HubSetting::Retention(keep));
     }
     if settings.is_empty() {
-        return Err(HubRefusal::Invalid {
+        return Err(HubChangeError::Invalid {
             field: "payloadLimit",
             reason: "the request changes nothing; send payloadLimit, retention or onCodeMismatch"
                 .to_owned(),
@@ -105,7 +105,7 @@ mod tests {
     fn parsed(
         payload_limit: Option<&str>,
         retention: Option<&str>,
-    ) -> Result<Vec<HubSetting>, HubRefusal> {
+    ) -> Result<Vec<HubSetting>, HubChangeError> {
         let change = HubChange {
             payload_limit: payload_limit.map(str::to_owned),
             retention: retention.map(str::to_owned),

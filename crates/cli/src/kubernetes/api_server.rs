@@ -242,11 +242,11 @@ impl ApiServer {
         }
         /// The object with which the API server explains a refusal.
         #[derive(Deserialize)]
-        struct Refusal {
+        struct StatusObject {
             message: String,
         }
         let message = match serde_json::from_slice(response.body()) {
-            Ok(Refusal { message }) => message,
+            Ok(StatusObject { message }) => message,
             Err(_) => String::from_utf8_lossy(response.body()).trim().to_owned(),
         };
         Err(match status {

@@ -17,7 +17,7 @@ use super::item::{Item, not_completed, not_found};
 use crate::from_proto::activity_result;
 use crate::task_hub_service::TaskHubService;
 use crate::task_hub_service::completion::CompletionContext;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{ACTIVITY_EVENT, WORK_TOKEN};
 use crate::validation::rules::EVENT_KIND;
 
@@ -59,7 +59,9 @@ pub(super) async fn call(
 }
 
 /// Returns the id of the activity, and its result in the form in which workers send it.
-fn read(request: &CompleteActivityWorkItemRequest) -> Result<(i32, ActivityResponse), Refusal> {
+fn read(
+    request: &CompleteActivityWorkItemRequest,
+) -> Result<(i32, ActivityResponse), RuleViolation> {
     let event = request.response_event.clone().and_then(|it| it.event_type);
     match event {
         Some(EventType::TaskCompleted(completed)) => {

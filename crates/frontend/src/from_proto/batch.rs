@@ -14,7 +14,7 @@ use longhaul_proto::sidecar::{EntityBatchResult, OperationAction, operation_resu
 use super::encoded;
 use super::failure::encoded_failure;
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     BATCH_ACTION, BATCH_RESULT, BATCH_SIGNAL_AT, BATCH_SIGNAL_INPUT, BATCH_SIGNAL_NAME,
     BATCH_START_AT, BATCH_START_INPUT, BATCH_START_NAME, BATCH_START_TAGS, BATCH_START_VERSION,
@@ -25,7 +25,7 @@ use crate::validation::rules::{ACTION_UNKNOWN, PAYLOAD_SIZE, RESULT_UNKNOWN};
 pub(crate) fn batch_answer(
     result: EntityBatchResult,
     limits: &Limits,
-) -> Result<BatchAnswer, Refusal> {
+) -> Result<BatchAnswer, RuleViolation> {
     let results = result.results.into_iter();
     Ok(BatchAnswer {
         actions: entity_actions(result.actions, limits)?,
@@ -59,7 +59,7 @@ fn operation_result(
 fn entity_actions(
     actions: Vec<OperationAction>,
     limits: &Limits,
-) -> Result<Vec<EntityAction>, Refusal> {
+) -> Result<Vec<EntityAction>, RuleViolation> {
     BATCH_ACTION.actions(actions.len(), limits)?;
     let actions = actions.into_iter();
     actions
@@ -67,7 +67,7 @@ fn entity_actions(
         .collect()
 }
 
-fn entity_action(action: OperationAction, limits: &Limits) -> Result<EntityAction, Refusal> {
+fn entity_action(action: OperationAction, limits: &Limits) -> Result<EntityAction, RuleViolation> {
     use OperationActionType as Kind;
     match action.operation_action_type {
         Some(Kind::SendSignal(signal)) => Ok(EntityAction::Signal {
@@ -91,7 +91,7 @@ fn entity_action(action: OperationAction, limits: &Limits) -> Result<EntityActio
 
 /// Returns encoded failure details that say why a completion cannot be committed. If a payload is too large, they have a cause
 /// of the type [`PAYLOAD_TOO_LARGE`].
-pub(crate) fn failure(refusal: &Refusal) -> Bytes {
+pub(crate) fn failure(refusal: &RuleViolation) -> Bytes {
     let message = refusal.to_string();
     let details = event::failure_details("InvalidEntityAnswer", &message);
     if refusal.breaks(&PAYLOAD_SIZE) {

@@ -9,7 +9,7 @@ use longhaul_proto::sidecar::{
 use longhaul_types::Timestamp;
 
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{EVENT_INPUT, EVENT_NAME, REASON, TERMINATE_OUTPUT};
 
 pub(crate) fn raise_event(
@@ -17,7 +17,7 @@ pub(crate) fn raise_event(
     request: RaiseEventRequest,
     now: Timestamp,
     limits: &Limits,
-) -> Result<Command, Refusal> {
+) -> Result<Command, RuleViolation> {
     let name = EVENT_NAME.name(request.name, limits)?;
     let input = EVENT_INPUT.payload(request.input, limits)?;
     let event = event::event_raised(now, &name, input.as_deref());
@@ -28,7 +28,7 @@ pub(crate) fn terminate(
     key: InstanceKey,
     request: TerminateRequest,
     limits: &Limits,
-) -> Result<Command, Refusal> {
+) -> Result<Command, RuleViolation> {
     let output = TERMINATE_OUTPUT.payload(request.output, limits)?;
     Ok(Command::Terminate {
         key,
@@ -41,7 +41,7 @@ pub(crate) fn suspend(
     key: InstanceKey,
     request: SuspendRequest,
     limits: &Limits,
-) -> Result<Command, Refusal> {
+) -> Result<Command, RuleViolation> {
     let reason = REASON.payload(request.reason, limits)?;
     Ok(Command::Suspend { key, reason })
 }
@@ -50,7 +50,7 @@ pub(crate) fn resume(
     key: InstanceKey,
     request: ResumeRequest,
     limits: &Limits,
-) -> Result<Command, Refusal> {
+) -> Result<Command, RuleViolation> {
     let reason = REASON.payload(request.reason, limits)?;
     Ok(Command::Resume { key, reason })
 }
@@ -59,7 +59,7 @@ pub(crate) fn resume(
 pub(crate) fn rewind_reason(
     request: RewindInstanceRequest,
     limits: &Limits,
-) -> Result<Option<Bytes>, Refusal> {
+) -> Result<Option<Bytes>, RuleViolation> {
     REASON.payload(request.reason, limits)
 }
 

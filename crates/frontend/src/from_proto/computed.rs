@@ -27,14 +27,14 @@ use crate::validation::fields::{
     PROCESSED, RUNTIME_STATUS, TASK_TEXTS,
 };
 use crate::validation::rules::{EVENT_KIND, EVENT_UNDECODABLE, NEGATIVE_EVENTS, NO_FIRE_AT};
-use crate::validation::{Refusal, Row};
+use crate::validation::{Row, RuleViolation};
 
 /// Converts a computed turn. `now` is the time of messages that have none.
 pub(crate) fn computed_turn(
     turn: CompletedTurn,
     now: Timestamp,
     limits: &Limits,
-) -> Result<ComputedTurn, Refusal> {
+) -> Result<ComputedTurn, RuleViolation> {
     // After a turn, no instance has the status CONTINUED_AS_NEW or PENDING. Both mean that it is running.
     let status = RUNTIME_STATUS.status(turn.runtime_status)?;
     let status = status
@@ -74,7 +74,7 @@ pub(crate) fn computed_batch(
     batch: CompleteEntityWorkItemRequest,
     now: Timestamp,
     limits: &Limits,
-) -> Result<ComputedBatch, Refusal> {
+) -> Result<ComputedBatch, RuleViolation> {
     let done = batch.number_operations_executed;
     let mut messages = sent(batch.messages, now, limits)?.posted;
     for message in &mut messages {
@@ -103,7 +103,7 @@ fn sent(
     messages: Vec<OrchestratorMessage>,
     now: Timestamp,
     limits: &Limits,
-) -> Result<Sent, Refusal> {
+) -> Result<Sent, RuleViolation> {
     let mut sent = Sent {
         posted: Vec::with_capacity(messages.len()),
         dialect: Dialect::Framework,
@@ -127,7 +127,7 @@ struct Told {
 }
 
 impl Told {
-    fn take(&mut self, event: HistoryEvent, limits: &Limits) -> Result<(), Refusal> {
+    fn take(&mut self, event: HistoryEvent, limits: &Limits) -> Result<(), RuleViolation> {
         match event.event_type {
             None => return Err(NEW_HISTORY.refuse(&EVENT_KIND, "none")),
             Some(EventType::ExecutionStarted(started)) => {
@@ -164,11 +164,11 @@ fn execution(id: Option<String>) -> Option<ExecutionId> {
     id.filter(|id| !id.is_empty()).map(ExecutionId::new)
 }
 
-fn decoded(row: &'static Row, event: &Bytes) -> Result<HistoryEvent, Refusal> {
+fn decoded(row: &'static Row, event: &Bytes) -> Result<HistoryEvent, RuleViolation> {
     HistoryEvent::decode(event.clone()).map_err(|error| row.refuse(&EVENT_UNDECODABLE, error))
 }
 
-fn activity(event: Bytes, limits: &Limits) -> Result<ComputedActivity, Refusal> {
+fn activity(event: Bytes, limits: &Limits) -> Result<ComputedActivity, RuleViolation> {
     let HistoryEvent {
         event_id,
         event_type: Some(EventType::TaskScheduled(task)),
@@ -187,7 +187,7 @@ fn activity(event: Bytes, limits: &Limits) -> Result<ComputedActivity, Refusal> 
 }
 
 /// Converts a TimerFired or TimerCreated event to a timer. Source: the framework's dispatcher sends TimerFired.
-fn timer(event: HistoryEvent) -> Result<TimerDraft, Refusal> {
+fn timer(event: HistoryEvent) -> Result<TimerDraft, RuleViolation> {
     let (timer_id, fire_at) = match event.event_type {
         Some(EventType::TimerFired(timer)) => (timer.timer_id, timer.fire_at),
         Some(EventType::TimerCreated(timer)) => (event.event_id, timer.fire_at),

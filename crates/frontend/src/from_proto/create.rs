@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::limits::Limits;
 use crate::user_agent;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     START_AT, START_EXECUTION, START_ID, START_INPUT, START_NAME, START_REQUESTED, START_REUSE,
     START_TAGS, START_TRACE, START_VERSION,
@@ -39,7 +39,7 @@ pub(crate) fn create_instance(
     now: Timestamp,
     limits: &Limits,
     fresh: &mut dyn FnMut() -> ExecutionId,
-) -> Result<CreateInstance, Refusal> {
+) -> Result<CreateInstance, RuleViolation> {
     let request_fingerprint = fingerprint(&request);
     let retry_window = retry_window(&request, attempted);
     let key = if request.instance_id.is_empty() {
@@ -114,7 +114,7 @@ fn execution(request: &CreateInstanceRequest) -> Option<&str> {
 }
 
 /// Converts the reuse policy. An empty policy allows no replacement.
-fn reuse_policy(policy: Option<OrchestrationIdReusePolicy>) -> Result<ReusePolicy, Refusal> {
+fn reuse_policy(policy: Option<OrchestrationIdReusePolicy>) -> Result<ReusePolicy, RuleViolation> {
     let Some(policy) = policy else {
         return Ok(ReusePolicy::Default);
     };

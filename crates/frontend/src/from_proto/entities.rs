@@ -18,7 +18,7 @@ use prost::Message;
 use crate::limits::Limits;
 use crate::paging::{self, Key, Listing};
 use crate::to_proto::{EntityDetail, timestamp};
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     CLEAN_TOKEN, ENTITIES, ENTITIES_FROM, ENTITIES_PREFIX, ENTITIES_TO, ENTITIES_TOKEN, ENTITY_ID,
     SIGNAL_AT, SIGNAL_INPUT, SIGNAL_NAME, SIGNAL_REQUEST, SIGNAL_REQUESTED,
@@ -49,7 +49,7 @@ pub(crate) fn signal(
     now: Timestamp,
     limits: &Limits,
     fresh: impl FnOnce() -> [u8; 16],
-) -> Result<Signal, Refusal> {
+) -> Result<Signal, RuleViolation> {
     let key = ENTITY_ID.entity(hub, &request.instance_id)?;
     let operation = SIGNAL_NAME.name(request.name, limits)?;
     SIGNAL_INPUT.fits(request.input.as_deref(), limits)?;
@@ -115,7 +115,7 @@ pub(crate) fn entity_query(
     request: QueryEntitiesRequest,
     hub: HubId,
     key: &Key,
-) -> Result<EntityPage, Refusal> {
+) -> Result<EntityPage, RuleViolation> {
     let asked = ENTITIES.present(request.query)?;
     let prefix = asked.instance_id_starts_with.unwrap_or_default();
     ENTITIES_PREFIX.short(&prefix)?;
@@ -153,7 +153,9 @@ fn with_lower_case_name(prefix: String) -> String {
 
 /// Checks the request. Only an empty page token is valid, because the server never returns one: it removes empty
 /// entities and orphaned locks by itself.
-pub(crate) fn clean_entity_storage(request: &CleanEntityStorageRequest) -> Result<(), Refusal> {
+pub(crate) fn clean_entity_storage(
+    request: &CleanEntityStorageRequest,
+) -> Result<(), RuleViolation> {
     match request.continuation_token.as_deref() {
         None | Some("") => Ok(()),
         Some(_) => Err(CLEAN_TOKEN.refuse(&PAGE_TOKEN, "")),
@@ -186,7 +188,7 @@ mod tests {
         }
     }
 
-    fn send(request: SignalEntityRequest) -> Result<Signal, Refusal> {
+    fn send(request: SignalEntityRequest) -> Result<Signal, RuleViolation> {
         signal(request, HUB, NOW, &Limits::of_payload(4), || [0xAB; 16])
     }
 
@@ -320,7 +322,7 @@ mod tests {
         }
     }
 
-    fn query(asked: longhaul_proto::sidecar::EntityQuery) -> Result<EntityPage, Refusal> {
+    fn query(asked: longhaul_proto::sidecar::EntityQuery) -> Result<EntityPage, RuleViolation> {
         let query = Some(asked);
         entity_query(QueryEntitiesRequest { query }, HUB, &KEY)
     }

@@ -19,7 +19,7 @@ use crate::validation::fields::{
     SKIP_BATCH, SKIP_REASON,
 };
 use crate::validation::rules::BATCH_COUNT;
-use crate::validation::{Refusal, Row};
+use crate::validation::{Row, RuleViolation};
 
 /// The instances and entities to delete.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Purge {
     }
 }
 
-pub(crate) fn purge(request: PurgeInstancesRequest, hub: HubId) -> Result<Purge, Refusal> {
+pub(crate) fn purge(request: PurgeInstancesRequest, hub: HubId) -> Result<Purge, RuleViolation> {
     let is_orchestration = request.is_orchestration;
     Ok(match PURGE.present(request.request)? {
         Request::InstanceId(id) => Purge::One {
@@ -76,7 +76,7 @@ fn purged(
     hub: HubId,
     id: &str,
     is_orchestration: bool,
-) -> Result<Option<InstanceKey>, Refusal> {
+) -> Result<Option<InstanceKey>, RuleViolation> {
     match id.starts_with('@') {
         false => row.instance(hub, id).map(Some),
         true if is_orchestration => row.instance(hub, id).map(|_| None),
@@ -90,7 +90,7 @@ fn without_repetition(mut keys: Vec<InstanceKey>) -> Vec<InstanceKey> {
     keys
 }
 
-fn matching(filter: PurgeInstanceFilter, hub: HubId) -> Result<Purge, Refusal> {
+fn matching(filter: PurgeInstanceFilter, hub: HubId) -> Result<Purge, RuleViolation> {
     let created = PURGE_FROM.span(filter.created_time_from, &PURGE_TO, filter.created_time_to)?;
     let timeout = filter
         .timeout
@@ -121,7 +121,7 @@ pub(crate) fn skip(
     request: SkipGracefulOrchestrationTerminationsRequest,
     hub: HubId,
     limits: &Limits,
-) -> Result<Skip, Refusal> {
+) -> Result<Skip, RuleViolation> {
     let batch = SKIP.present(request.instance_batch)?;
     SKIP_BATCH.count(&BATCH_COUNT, batch.instance_ids.len())?;
     let reason = SKIP_REASON.payload(request.reason, limits)?;
@@ -152,7 +152,7 @@ mod tests {
         InstanceKey::new(HUB, InstanceId::trusted(id))
     }
 
-    fn ask(request: Request, is_orchestration: bool) -> Result<Purge, Refusal> {
+    fn ask(request: Request, is_orchestration: bool) -> Result<Purge, RuleViolation> {
         let request = PurgeInstancesRequest {
             request: Some(request),
             is_orchestration,
@@ -161,7 +161,7 @@ mod tests {
         purge(request, HUB)
     }
 
-    fn one(id: &str, is_orchestration: bool) -> Result<Purge, Refusal> {
+    fn one(id: &str, is_orchestration: bool) -> Result<Purge, RuleViolation> {
         ask(Request::InstanceId(id.to_owned()), is_orchestration)
     }
 
@@ -171,7 +171,7 @@ mod tests {
         })
     }
 
-    fn filter(filter: PurgeInstanceFilter) -> Result<Purge, Refusal> {
+    fn filter(filter: PurgeInstanceFilter) -> Result<Purge, RuleViolation> {
         ask(Request::PurgeInstanceFilter(filter), false)
     }
 

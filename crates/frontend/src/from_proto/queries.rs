@@ -7,7 +7,7 @@ use longhaul_types::{HubId, HubName};
 use crate::export::ExportKey;
 use crate::paging::{self, Key, Listing};
 use crate::to_proto::Detail;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     LIST_FROM, LIST_STATUS, LIST_TO, LIST_TOKEN, QUERY, QUERY_FROM, QUERY_HUBS, QUERY_PREFIX,
     QUERY_STATUS, QUERY_TO, QUERY_TOKEN,
@@ -35,7 +35,7 @@ pub(crate) fn instance_query(
     hub: HubId,
     hub_name: &HubName,
     key: &Key,
-) -> Result<Option<InstancePage>, Refusal> {
+) -> Result<Option<InstancePage>, RuleViolation> {
     let query = QUERY.present(request.query)?;
     let id_prefix = query.instance_id_prefix.unwrap_or_default();
     QUERY_PREFIX.short(&id_prefix)?;
@@ -80,7 +80,7 @@ pub(crate) fn list_ids(
     request: ListInstanceIdsRequest,
     hub: HubId,
     key: &Key,
-) -> Result<EndedPage, Refusal> {
+) -> Result<EndedPage, RuleViolation> {
     let filter = EndedFilter {
         hub,
         statuses: LIST_STATUS.statuses(&request.runtime_status)?.terminal(),
@@ -114,7 +114,7 @@ mod tests {
     const HUB: HubId = HubId(4);
     const KEY: Key = [1; 32];
 
-    fn query(query: InstanceQuery) -> Result<Option<InstancePage>, Refusal> {
+    fn query(query: InstanceQuery) -> Result<Option<InstancePage>, RuleViolation> {
         let hub_name = HubName::parse("Orders").expect("valid");
         let query = Some(query);
         instance_query(QueryInstancesRequest { query }, HUB, &hub_name, &KEY)
@@ -124,7 +124,7 @@ mod tests {
         query(asked).expect("valid").expect("of this hub")
     }
 
-    fn list(request: ListInstanceIdsRequest) -> Result<EndedPage, Refusal> {
+    fn list(request: ListInstanceIdsRequest) -> Result<EndedPage, RuleViolation> {
         list_ids(request, HUB, &KEY)
     }
 

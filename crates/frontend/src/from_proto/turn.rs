@@ -19,7 +19,7 @@ use prost::Message;
 use super::encoded;
 use super::failure::encoded_failure;
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     CHILD_INPUT, CHILD_NAME, CHILD_TAGS, CHILD_VERSION, END_REASON, END_RESULT, END_STATUS,
     END_VERSION, REWIND_ACTION, SEND_DATA, SEND_NAME, SEND_TARGET, TASK_INPUT, TASK_NAME,
@@ -37,7 +37,7 @@ pub(crate) fn answer(response: OrchestratorResponse, now: Timestamp, limits: &Li
         .into_iter()
         .map(|action| decided(action, now, limits))
         .collect();
-    let mut refuse = |refusal: Refusal| actions.push(refused(refusal.to_string()));
+    let mut refuse = |refusal: RuleViolation| actions.push(refused(refusal.to_string()));
     let custom_status = TURN_STATUS
         .payload(response.custom_status, limits)
         .unwrap_or_else(|refusal| {
@@ -105,7 +105,7 @@ fn action(
     kind: OrchestratorActionType,
     now: Timestamp,
     limits: &Limits,
-) -> Result<Action, Refusal> {
+) -> Result<Action, RuleViolation> {
     use OrchestratorActionType as Kind;
     Ok(match kind {
         Kind::ScheduleTask(task) => Action::ScheduleTask {
@@ -158,7 +158,7 @@ fn completion(
     complete: CompleteOrchestrationAction,
     now: Timestamp,
     limits: &Limits,
-) -> Result<Action, Refusal> {
+) -> Result<Action, RuleViolation> {
     let number = complete.orchestration_status;
     let result = END_RESULT.payload(complete.result, limits)?;
     if number == OrchestrationStatus::ContinuedAsNew as i32 {

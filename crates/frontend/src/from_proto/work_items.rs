@@ -12,7 +12,7 @@ use crate::validation::fields::{
     WORK_TURNS,
 };
 use crate::validation::rules::FILTER_COUNT;
-use crate::validation::{Refusal, Row};
+use crate::validation::{Row, RuleViolation};
 
 /// Maximum number of leased work items of one kind on a stream, even if it requests more.
 const WORK_ITEMS_PER_STREAM_MAX: u32 = 10_000;
@@ -28,7 +28,7 @@ pub(crate) fn session_spec(
     worker_id: Option<String>,
     sdk: Option<&str>,
     config: &Config,
-) -> Result<StreamSpec, Refusal> {
+) -> Result<StreamSpec, RuleViolation> {
     let (default_limit, limits) = (config.work_items_per_stream, &config.limits);
     let limit =
         |row: &'static Row, value| row.limit(value, default_limit, WORK_ITEMS_PER_STREAM_MAX);
@@ -107,7 +107,7 @@ fn any_entity() -> NameFilter {
     }
 }
 
-fn filters(filters: WorkItemFilters, limits: &Limits) -> Result<Filters, Refusal> {
+fn filters(filters: WorkItemFilters, limits: &Limits) -> Result<Filters, RuleViolation> {
     let WorkItemFilters {
         orchestrations,
         activities,
@@ -127,7 +127,7 @@ fn names(
     row: &'static Row,
     named: impl ExactSizeIterator<Item = (String, Vec<String>)>,
     limits: &Limits,
-) -> Result<Vec<NameFilter>, Refusal> {
+) -> Result<Vec<NameFilter>, RuleViolation> {
     row.count(&FILTER_COUNT, named.len())?;
     let mut count_of_versions = 0;
     named
@@ -153,11 +153,11 @@ mod tests {
     use super::*;
     use crate::validation::rules::{FILTERS_MAX, NAME_LENGTH, NEGATIVE_LIMIT, VERSION_LENGTH};
 
-    fn spec(request: GetWorkItemsRequest) -> Result<StreamSpec, Refusal> {
+    fn spec(request: GetWorkItemsRequest) -> Result<StreamSpec, RuleViolation> {
         spec_for("durabletask-python/1.13.0", request)
     }
 
-    fn spec_for(sdk: &str, request: GetWorkItemsRequest) -> Result<StreamSpec, Refusal> {
+    fn spec_for(sdk: &str, request: GetWorkItemsRequest) -> Result<StreamSpec, RuleViolation> {
         session_spec(request, HubId(2), None, Some(sdk), &Config::default())
     }
 

@@ -118,7 +118,7 @@ fn refused(key: &InstanceKey, open: Option<InstanceId>) -> Status {
             "cannot purge '{id}' recursively, because its descendant '{descendant}' has not finished: terminate '{descendant}' first"
         ));
     }
-    let refusal: validation::Refusal = PURGE_ID.refuse(&LIVE, id);
+    let refusal: validation::RuleViolation = PURGE_ID.refuse(&LIVE, id);
     refusal.into()
 }
 

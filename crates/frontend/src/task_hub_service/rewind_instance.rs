@@ -5,7 +5,7 @@ use longhaul_engine::rewind::{FromStep, Obstacle, RewindOptions};
 use longhaul_engine::{InstanceKey, Reply};
 use longhaul_proto::REWIND_FROM_HEADER;
 use longhaul_proto::sidecar::{RewindInstanceRequest, RewindInstanceResponse};
-use longhaul_routing::{CheckedRewind, RewindRefusal};
+use longhaul_routing::{CheckedRewind, RewindRejection};
 use longhaul_types::ExecutionId;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
@@ -72,12 +72,12 @@ pub(crate) async fn check(
     let outcome = outcome.map_err(|error| status::of_read_error(&error))?;
     outcome.map_err(|refusal| {
         Status::failed_precondition(match refusal {
-            RewindRefusal::NeedsUpgrade(refusal) => refusal.to_string(),
-            RewindRefusal::Unsafe(hazard) => format!(
+            RewindRejection::NeedsUpgrade(refusal) => refusal.to_string(),
+            RewindRejection::Unsafe(hazard) => format!(
                 "cannot rewind instance '{}': {hazard}. Use the dashboard or the CLI, where `longhaul instance why` prints the commands",
                 key.id
             ),
-            RewindRefusal::NotFound | RewindRefusal::Obstacle(_) | RewindRefusal::ParentHasResult { .. } => {
+            RewindRejection::NotFound | RewindRejection::Obstacle(_) | RewindRejection::ParentHasResult { .. } => {
                 status::rewind_not_allowed(&key.id)
             }
         })

@@ -22,7 +22,7 @@ use tonic::codegen::BoxFuture;
 use super::Connection;
 use super::client::{BackendClient, Client, backend, client};
 use crate::{
-    ChangeRefused, CompletionContext, Config, Dependencies, Existing, Hubs, MessageMemory,
+    CompletionContext, Config, Dependencies, Existing, HubManagementError, Hubs, MessageMemory,
     RemoteEncoder, Server, UnknownHub, service,
 };
 
@@ -248,26 +248,26 @@ impl Hubs for TwoHubs {
         }
     }
 
-    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, ChangeRefused> {
+    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, HubManagementError> {
         let resolved = self.resolve(&name).ok();
         Box::pin(async move { Ok(resolved) })
     }
 
-    fn create(&self, name: HubName, _: Existing) -> BoxFuture<(), ChangeRefused> {
+    fn create(&self, name: HubName, _: Existing) -> BoxFuture<(), HubManagementError> {
         let refused = match name.folded().as_str() {
-            "full" => ChangeRefused::TooMany { max: 2 },
+            "full" => HubManagementError::TooMany { max: 2 },
             _ => not_allowed(),
         };
         Box::pin(async { Err(refused) })
     }
 
-    fn delete(&self, _: HubName) -> BoxFuture<(), ChangeRefused> {
+    fn delete(&self, _: HubName) -> BoxFuture<(), HubManagementError> {
         Box::pin(async { Err(not_allowed()) })
     }
 }
 
-fn not_allowed() -> ChangeRefused {
-    ChangeRefused::NotAllowed {
+fn not_allowed() -> HubManagementError {
+    HubManagementError::NotAllowed {
         list: "hubs.create",
         switch: "hubs.manage_over_rpc",
     }

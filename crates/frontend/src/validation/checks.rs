@@ -11,7 +11,7 @@ use prost::Message;
 use std::time::Duration;
 
 use super::rules::*;
-use super::{Refusal, Row};
+use super::{Row, RuleViolation};
 use crate::limits::Limits;
 
 /// Range of the seconds in a protobuf timestamp: years 1 to 9999.
@@ -25,7 +25,7 @@ const NANOS_PER_SECOND: u32 = 1_000_000_000;
 // === Task hubs and ids ===
 
 impl Row {
-    pub(crate) fn hub_name(&'static self, name: &str) -> Result<HubName, Refusal> {
+    pub(crate) fn hub_name(&'static self, name: &str) -> Result<HubName, RuleViolation> {
         HubName::parse(name).map_err(|invalid| match invalid {
             InvalidHubName::Empty => self.refuse(&HUB_EMPTY, ""),
             InvalidHubName::TooLong(chars) => self.refuse(&HUB_LENGTH, chars),
@@ -38,17 +38,25 @@ impl Row {
         &'static self,
         hub: HubId,
         id: &str,
-    ) -> Result<InstanceKey, Refusal> {
+    ) -> Result<InstanceKey, RuleViolation> {
         self.key(hub, InstanceId::parse(id))
     }
 
     /// Returns the key of an orchestration or an entity, for calls that accept both.
-    pub(crate) fn instance(&'static self, hub: HubId, id: &str) -> Result<InstanceKey, Refusal> {
+    pub(crate) fn instance(
+        &'static self,
+        hub: HubId,
+        id: &str,
+    ) -> Result<InstanceKey, RuleViolation> {
         self.key(hub, InstanceId::parse_any(id))
     }
 
     /// Returns the key of an entity.
-    pub(crate) fn entity(&'static self, hub: HubId, id: &str) -> Result<InstanceKey, Refusal> {
+    pub(crate) fn entity(
+        &'static self,
+        hub: HubId,
+        id: &str,
+    ) -> Result<InstanceKey, RuleViolation> {
         if id.is_empty() {
             return Err(self.refuse(&REQUIRED, ""));
         }
@@ -59,7 +67,7 @@ impl Row {
         &'static self,
         hub: HubId,
         parsed: Result<InstanceId, InvalidInstanceId>,
-    ) -> Result<InstanceKey, Refusal> {
+    ) -> Result<InstanceKey, RuleViolation> {
         match parsed {
             Ok(id) => Ok(InstanceKey::new(hub, id)),
             Err(InvalidInstanceId::Empty) => Err(self.refuse(&REQUIRED, "")),
@@ -79,7 +87,7 @@ impl Row {
 
 impl Row {
     /// Checks that a text is not empty. Its length has no limit here.
-    pub(crate) fn required(&'static self, text: &str) -> Result<(), Refusal> {
+    pub(crate) fn required(&'static self, text: &str) -> Result<(), RuleViolation> {
         if text.is_empty() {
             return Err(self.refuse(&REQUIRED, ""));
         }
@@ -87,12 +95,16 @@ impl Row {
     }
 
     /// Returns a part that is required.
-    pub(crate) fn present<T>(&'static self, part: Option<T>) -> Result<T, Refusal> {
+    pub(crate) fn present<T>(&'static self, part: Option<T>) -> Result<T, RuleViolation> {
         part.ok_or_else(|| self.refuse(&REQUIRED, ""))
     }
 
     /// Checks a name that is required.
-    pub(crate) fn name(&'static self, text: String, limits: &Limits) -> Result<String, Refusal> {
+    pub(crate) fn name(
+        &'static self,
+        text: String,
+        limits: &Limits,
+    ) -> Result<String, RuleViolation> {
         self.required(&text)?;
         self.name_if_any(text, limits)
     }
@@ -102,7 +114,7 @@ impl Row {
         &'static self,
         text: String,
         limits: &Limits,
-    ) -> Result<String, Refusal> {
+    ) -> Result<String, RuleViolation> {
         self.at_most(&NAME_LENGTH, text.len(), limits.name_bytes)?;
         Ok(text)
     }
@@ -112,14 +124,14 @@ impl Row {
         &'static self,
         text: Option<String>,
         limits: &Limits,
-    ) -> Result<Option<String>, Refusal> {
+    ) -> Result<Option<String>, RuleViolation> {
         let bytes = text.as_ref().map_or(0, String::len);
         self.at_most(&VERSION_LENGTH, bytes, limits.version_bytes)?;
         Ok(text)
     }
 
     /// Checks the length of a text that is not a name, such as an id or a prefix.
-    pub(crate) fn short(&'static self, text: &str) -> Result<(), Refusal> {
+    pub(crate) fn short(&'static self, text: &str) -> Result<(), RuleViolation> {
         self.count(&TEXT_LENGTH, text.len())
     }
 
@@ -128,18 +140,22 @@ impl Row {
         &'static self,
         text: Option<String>,
         limits: &Limits,
-    ) -> Result<Option<Bytes>, Refusal> {
+    ) -> Result<Option<Bytes>, RuleViolation> {
         self.fits(text.as_deref(), limits)?;
         Ok(text.map(Bytes::from))
     }
 
     /// Checks the size of a payload.
-    pub(crate) fn fits(&'static self, text: Option<&str>, limits: &Limits) -> Result<(), Refusal> {
+    pub(crate) fn fits(
+        &'static self,
+        text: Option<&str>,
+        limits: &Limits,
+    ) -> Result<(), RuleViolation> {
         let bytes = text.map_or(0, str::len);
         self.at_most(&PAYLOAD_SIZE, bytes, limits.payload_bytes)
     }
 
-    pub(crate) fn tags(&'static self, tags: Tags, limits: &Limits) -> Result<Tags, Refusal> {
+    pub(crate) fn tags(&'static self, tags: Tags, limits: &Limits) -> Result<Tags, RuleViolation> {
         self.at_most(&TAG_COUNT, tags.len(), limits.tags)?;
         let mut bytes = 0;
         for (key, value) in &tags {
@@ -152,17 +168,21 @@ impl Row {
     }
 
     /// Checks the number of actions in a completion, over all of its parts.
-    pub(crate) fn actions(&'static self, count: usize, limits: &Limits) -> Result<(), Refusal> {
+    pub(crate) fn actions(
+        &'static self,
+        count: usize,
+        limits: &Limits,
+    ) -> Result<(), RuleViolation> {
         self.at_most(&ACTION_COUNT, count, limits.actions)
     }
 
     /// Returns the refusal for an instance with too many pending events or operations. The partition has counted them.
-    pub(crate) fn full(&'static self, pending: usize, max: usize) -> Refusal {
+    pub(crate) fn full(&'static self, pending: usize, max: usize) -> RuleViolation {
         self.refuse_above(&PENDING_COUNT, pending, max)
     }
 
     /// Returns the refusal for a task hub whose messages use up its share of the memory.
-    pub(crate) fn crowded(&'static self, hub: &str, bytes_max: u64) -> Refusal {
+    pub(crate) fn crowded(&'static self, hub: &str, bytes_max: u64) -> RuleViolation {
         let max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
         self.refuse_above(&MEMORY_FULL, hub, max)
     }
@@ -173,7 +193,7 @@ impl Row {
         rule: &'static Rule,
         found: usize,
         max: usize,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), RuleViolation> {
         if found > max {
             return Err(self.refuse_above(rule, found, max));
         }
@@ -184,7 +204,7 @@ impl Row {
     pub(crate) fn trace(
         &'static self,
         context: Option<impl Message>,
-    ) -> Result<Option<Bytes>, Refusal> {
+    ) -> Result<Option<Bytes>, RuleViolation> {
         let encoded = context.map(|context| Bytes::from(context.encode_to_vec()));
         match &encoded {
             Some(bytes) if bytes.len() > TRACE_BYTES_MAX => {
@@ -201,7 +221,7 @@ impl Row {
     pub(crate) fn timestamp(
         &'static self,
         at: prost_types::Timestamp,
-    ) -> Result<Timestamp, Refusal> {
+    ) -> Result<Timestamp, RuleViolation> {
         match u32::try_from(at.nanos) {
             Ok(nanos) if nanos < NANOS_PER_SECOND && TIMESTAMP_SECONDS.contains(&at.seconds) => {
                 Ok(Timestamp {
@@ -216,7 +236,7 @@ impl Row {
     pub(crate) fn timestamp_if_any(
         &'static self,
         at: Option<prost_types::Timestamp>,
-    ) -> Result<Option<Timestamp>, Refusal> {
+    ) -> Result<Option<Timestamp>, RuleViolation> {
         at.map(|at| self.timestamp(at)).transpose()
     }
 
@@ -227,7 +247,7 @@ impl Row {
         from: Option<prost_types::Timestamp>,
         end: &'static Row,
         to: Option<prost_types::Timestamp>,
-    ) -> Result<Span, Refusal> {
+    ) -> Result<Span, RuleViolation> {
         let (from, to) = (self.timestamp_if_any(from)?, end.timestamp_if_any(to)?);
         let from = match to {
             Some(to) => from.map(|from| from.min(to)),
@@ -239,7 +259,7 @@ impl Row {
     pub(crate) fn duration(
         &'static self,
         duration: prost_types::Duration,
-    ) -> Result<Duration, Refusal> {
+    ) -> Result<Duration, RuleViolation> {
         match (
             u64::try_from(duration.seconds),
             u32::try_from(duration.nanos),
@@ -259,7 +279,7 @@ impl Row {
 impl Row {
     /// Returns the instance status with this number; `None` for CONTINUED_AS_NEW, which is valid, but which no instance
     /// ever has.
-    pub(crate) fn status(&'static self, number: i32) -> Result<Option<Status>, Refusal> {
+    pub(crate) fn status(&'static self, number: i32) -> Result<Option<Status>, RuleViolation> {
         match Status::from_wire(number) {
             None if number == OrchestrationStatus::ContinuedAsNew as i32 => Ok(None),
             None => Err(self.refuse(&STATUS, number)),
@@ -268,7 +288,7 @@ impl Row {
     }
 
     /// Returns the statuses of a filter; all statuses if it names none.
-    pub(crate) fn statuses(&'static self, numbers: &[i32]) -> Result<StatusSet, Refusal> {
+    pub(crate) fn statuses(&'static self, numbers: &[i32]) -> Result<StatusSet, RuleViolation> {
         if numbers.is_empty() {
             return Ok(StatusSet::ALL);
         }
@@ -280,7 +300,11 @@ impl Row {
             })
     }
 
-    pub(crate) fn count(&'static self, rule: &'static Rule, count: usize) -> Result<(), Refusal> {
+    pub(crate) fn count(
+        &'static self,
+        rule: &'static Rule,
+        count: usize,
+    ) -> Result<(), RuleViolation> {
         match rule.max {
             Max::Fixed(max) if count > max => Err(self.refuse(rule, count)),
             Max::Fixed(_) | Max::Setting(_) | Max::Nothing => Ok(()),
@@ -288,7 +312,12 @@ impl Row {
     }
 
     /// Returns `default` for 0, and otherwise the requested limit, but at most `max`.
-    pub(crate) fn limit(&'static self, value: i32, default: u32, max: u32) -> Result<u32, Refusal> {
+    pub(crate) fn limit(
+        &'static self,
+        value: i32,
+        default: u32,
+        max: u32,
+    ) -> Result<u32, RuleViolation> {
         match u32::try_from(value) {
             Ok(0) => Ok(default),
             Ok(limit) => Ok(limit.min(max)),

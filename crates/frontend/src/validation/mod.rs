@@ -50,7 +50,7 @@ pub(crate) enum Outcome {
 
 /// A rule that a request breaks, with the value that was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct RuleViolation {
     row: &'static Row,
     rule: &'static Rule,
     found: String,
@@ -68,9 +68,13 @@ impl Row {
     }
 
     /// Returns the refusal for this field, which breaks `rule` because it contains `found`.
-    pub(crate) fn refuse(&'static self, rule: &'static Rule, found: impl fmt::Display) -> Refusal {
+    pub(crate) fn refuse(
+        &'static self,
+        rule: &'static Rule,
+        found: impl fmt::Display,
+    ) -> RuleViolation {
         debug_assert!(self.rules.contains(&rule), "{rule:?} is not in {self:?}");
-        Refusal {
+        RuleViolation {
             row: self,
             rule,
             found: excerpt::of(&found.to_string()).into_owned(),
@@ -87,15 +91,15 @@ impl Row {
         rule: &'static Rule,
         found: impl fmt::Display,
         max: usize,
-    ) -> Refusal {
-        Refusal {
+    ) -> RuleViolation {
+        RuleViolation {
             max: Some(max),
             ..self.refuse(rule, found)
         }
     }
 }
 
-impl Refusal {
+impl RuleViolation {
     /// Returns whether this rule is the broken one.
     pub(crate) fn breaks(&self, rule: &'static Rule) -> bool {
         self.rule == rule
@@ -108,7 +112,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for RuleViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.rule.text;
         while let Some((before, (name, after))) = placeholder(rest) {
@@ -132,10 +136,10 @@ fn placeholder(text: &'static str) -> Option<(&'static str, (&'static str, &'sta
     Some((before, from_name.split_once('}')?))
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for RuleViolation {}
 
-impl From<Refusal> for Status {
-    fn from(refusal: Refusal) -> Self {
+impl From<RuleViolation> for Status {
+    fn from(refusal: RuleViolation) -> Self {
         Self::new(refusal.rule.code, refusal.to_string())
     }
 }

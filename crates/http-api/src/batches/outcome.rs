@@ -9,7 +9,7 @@ use longhaul_http_types::{Batch, BatchOutcome, Status};
 use longhaul_types::{HubId, InstanceId};
 
 use super::Job;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 use crate::state::ApiState;
 
@@ -26,7 +26,7 @@ pub(crate) async fn read(
     hub: HubId,
     job: Job,
     batch: &Batch,
-) -> Result<BatchOutcome, Refusal> {
+) -> Result<BatchOutcome, ApiError> {
     let (cache, id) = (api.outcomes(), InstanceId::trusted(batch.id.as_str()));
     let is_partial = cache
         .peek(&id)
@@ -56,7 +56,7 @@ pub(crate) async fn with_counts(api: &ApiState, hub: HubId, job: Job, mut batch:
     batch
 }
 
-async fn find(api: &ApiState, hub: HubId, job: Job) -> Result<BatchOutcome, Refusal> {
+async fn find(api: &ApiState, hub: HubId, job: Job) -> Result<BatchOutcome, ApiError> {
     let mut outcome = BatchOutcome {
         as_of: api.now(),
         changed: job.done,

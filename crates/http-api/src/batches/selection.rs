@@ -14,8 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::job::Operation;
 use crate::allowed_actions;
+use crate::api_error::ApiError;
 use crate::filter::{Clock, Filter};
-use crate::refusal::Refusal;
 use crate::render;
 use crate::retry;
 use crate::search;
@@ -73,7 +73,7 @@ impl Counted {
 }
 
 /// Refuses a job that may take more instances than the caller has confirmed.
-pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), Refusal> {
+pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), ApiError> {
     let (reason, hint) = if !plan.complete {
         (
             format!(
@@ -93,18 +93,18 @@ pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), Refusal>
         return Ok(());
     };
     let message = format!("nothing was changed, because {reason}");
-    Err(Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint))
+    Err(ApiError::new(ErrorCode::FailedPrecondition, message).hint(hint))
 }
 
 /// Refuses a filter that would reopen instances without naming their status.
-pub(crate) fn check_names_status(terms: &[Term]) -> Result<(), Refusal> {
+pub(crate) fn check_names_status(terms: &[Term]) -> Result<(), ApiError> {
     match terms
         .iter()
         .any(|it| it.field == Field::Status && !it.text.starts_with('-'))
     {
         true => Ok(()),
         false => Err(
-            Refusal::invalid("with reopen, the filter must name the statuses to rewind")
+            ApiError::invalid("with reopen, the filter must name the statuses to rewind")
                 .about("q")
                 .hint("add status:terminated or status:completed to the filter"),
         ),
@@ -112,7 +112,7 @@ pub(crate) fn check_names_status(terms: &[Term]) -> Result<(), Refusal> {
 }
 
 /// Parses the filter of a job as it was meant at the time `as_of`.
-pub(crate) fn filter(q: &str, root: bool, zone: &Zone, as_of: Time) -> Result<Filter, Refusal> {
+pub(crate) fn filter(q: &str, root: bool, zone: &Zone, as_of: Time) -> Result<Filter, ApiError> {
     let clock = Clock {
         now: as_of,
         zone: zone.clone(),
@@ -138,7 +138,7 @@ pub(crate) async fn still_matching(
     api: &ApiState,
     id: &InstanceId,
     wanted: &InstanceSearch,
-) -> Result<Option<InstanceView>, Refusal> {
+) -> Result<Option<InstanceView>, ApiError> {
     let view = search::only(api.router(), id, wanted).await?;
     let negated = wanted.attention.terms.iter().filter(|it| it.is_negated);
     let terms = Vec::from_iter(negated.cloned());
@@ -166,7 +166,7 @@ pub(crate) async fn permit(
     operation: &Operation,
     view: &InstanceView,
     as_of: Option<Time>,
-) -> Result<ActionPermit, Refusal> {
+) -> Result<ActionPermit, ApiError> {
     if as_of.is_some_and(|as_of| render::time(view.created_at) >= as_of) {
         return Ok(ActionPermit::no(
             "it was created after the instances were selected",

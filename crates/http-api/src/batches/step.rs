@@ -20,8 +20,8 @@ use super::selection;
 use crate::accounts::JobChange;
 use crate::actions::as_output;
 use crate::allowed_actions;
+use crate::api_error::ApiError;
 use crate::cursor;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::retry::{self, Timers};
 use crate::rewinds;
@@ -61,8 +61,8 @@ struct Lot {
 /// Runs a step and returns the new state of the job.
 ///
 /// # Errors
-/// [`Refusal`]: the job cannot continue. This step has changed nothing.
-pub(super) async fn take(api: &ApiState, id_of_job: &str, mut job: Job) -> Result<Job, Refusal> {
+/// [`ApiError`]: the job cannot continue. This step has changed nothing.
+pub(super) async fn take(api: &ApiState, id_of_job: &str, mut job: Job) -> Result<Job, ApiError> {
     let Some(jobs) = api.jobs_hub() else {
         return Ok(job);
     };
@@ -87,7 +87,7 @@ pub(super) async fn take(api: &ApiState, id_of_job: &str, mut job: Job) -> Resul
             .try_for_each(|by| api.accounts().may_manage(by, &hub.name))
     };
     check_rights().map_err(|reason| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::PermissionDenied,
             format!("the job stopped because its creator lost access: {reason}"),
         )
@@ -223,12 +223,12 @@ async fn is_wanted(api: &ApiState, job: &InstanceKey) -> bool {
 }
 
 /// Repeats a call while it fails with `code`, until the node stops or the job is canceled.
-async fn retry_on<T, F: Future<Output = Result<T, Refusal>>>(
+async fn retry_on<T, F: Future<Output = Result<T, ApiError>>>(
     code: ErrorCode,
     api: &ApiState,
     job: &InstanceKey,
     call: impl Fn() -> F,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     loop {
         let refusal = match call().await {
             Err(refusal) if refusal.code() == code => refusal,
@@ -251,7 +251,7 @@ async fn is_repeated(api: &ApiState, job: &InstanceKey) -> bool {
 }
 
 /// Reads the next instances and advances the job's position past them. An error leaves the position as it was.
-async fn next_lot(api: &ApiState, hub: &Hub, job: &mut Job) -> Result<Lot, Refusal> {
+async fn next_lot(api: &ApiState, hub: &Hub, job: &mut Job) -> Result<Lot, ApiError> {
     match &mut job.target {
         Target::Listed { ids, .. } => {
             let mut found = Vec::new();
@@ -364,7 +364,7 @@ impl Change<'_> {
 
     /// Returns the instance as it is now; `None` if it no longer matches. Its lot may have been read seconds ago, such as before
     /// its worker came back. Waits while its partition has no leader.
-    async fn recheck(&self, view: InstanceView) -> Result<Option<InstanceView>, Refusal> {
+    async fn recheck(&self, view: InstanceView) -> Result<Option<InstanceView>, ApiError> {
         let (api, Some(wanted)) = (self.api, self.wanted) else {
             return Ok(Some(view));
         };
@@ -373,7 +373,7 @@ impl Change<'_> {
     }
 
     /// Returns the id of the changed instance, or of the new one.
-    async fn call(self, view: &InstanceView) -> Result<String, Refusal> {
+    async fn call(self, view: &InstanceView) -> Result<String, ApiError> {
         let Self {
             api,
             hub,

@@ -25,8 +25,8 @@ use longhaul_engine::search::{Condition, InstanceSearch, Order, Parent, Tag, Tex
 use longhaul_http_types::{Status, Term, Time};
 use longhaul_types::{HubId, InstanceId};
 
+use crate::api_error::ApiError;
 use crate::cause_alias::CauseAliases;
-use crate::refusal::Refusal;
 use crate::render;
 pub(crate) use times::Clock;
 
@@ -63,7 +63,7 @@ pub(crate) struct BadFilter {
     pub(crate) hint: &'static str,
 }
 
-impl From<BadFilter> for Refusal {
+impl From<BadFilter> for ApiError {
     fn from(BadFilter { reason, hint }: BadFilter) -> Self {
         Self::invalid(reason).about("q").hint(hint)
     }

@@ -10,7 +10,7 @@ use longhaul_types::{HubId, HubName};
 
 use super::pauses::{self, Transition};
 use super::{notes, size};
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, Hub};
 
 /// How long the leaders have to confirm a change.
@@ -51,10 +51,10 @@ pub(crate) async fn change<D: Into<Decision>>(
     api: &ApiState,
     hub: &Hub,
     mode: Mode,
-    decide: impl Fn(&HubQueues) -> Result<D, Refusal>,
-) -> Result<QueuesChanged, Refusal> {
+    decide: impl Fn(&HubQueues) -> Result<D, ApiError>,
+) -> Result<QueuesChanged, ApiError> {
     let name =
-        HubName::parse(&hub.name).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
+        HubName::parse(&hub.name).map_err(|invalid| ApiError::invalid(invalid.to_string()))?;
     for _ in 0..ATTEMPTS_MAX {
         let before = api.hubs().newest_queues(name.clone()).await?;
         let Decision {
@@ -70,7 +70,7 @@ pub(crate) async fn change<D: Into<Decision>>(
             let releases = releases(api, hub.id, &before, &after).await;
             if mode == Mode::KeepPauses && !releases.is_empty() {
                 let message = Phrase::join(releases, "; ").plain();
-                let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+                let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
                 let hint = "add ?keepPauses=false to release this work";
                 return Err(refusal.about(KEEP_PAUSES).hint(hint));
             }
@@ -98,7 +98,7 @@ pub(crate) async fn change<D: Into<Decision>>(
             return Ok(outcome);
         }
     }
-    Err(Refusal::new(
+    Err(ApiError::new(
         ErrorCode::Unavailable,
         "the update kept conflicting with other task queue changes; nothing was changed",
     )

@@ -15,7 +15,7 @@ use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, NodeId};
 
 pub(crate) use self::change::{Decision, Mode, change};
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 use crate::state::ApiState;
 use crate::why::worker_ref;
@@ -112,7 +112,7 @@ pub(crate) async fn tenants(
     hub: HubId,
     queue: &str,
     only: Option<&str>,
-) -> Result<Vec<(Tenant, TenantFigures)>, Refusal> {
+) -> Result<Vec<(Tenant, TenantFigures)>, ApiError> {
     let partitions = api.router().all();
     let parts = try_join_all(partitions.iter().map(|it| it.tenants(hub, queue, only))).await?;
     Ok(TenantFigures::add_up(parts.into_iter().flatten())

@@ -7,7 +7,7 @@ use longhaul_limiter::Definition;
 use longhaul_proto::admin::v1::{GetCourseRequest, QueueStep, Step};
 use longhaul_types::HubId;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::ApiState;
 
 /// The measurements of a hub's task queues in the last steps.
@@ -30,7 +30,7 @@ impl Past {
         hub: HubId,
         step_seconds: u32,
         steps: u32,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, ApiError> {
         let request = GetCourseRequest {
             hub_id: hub.0,
             step_seconds,

@@ -7,9 +7,9 @@ use longhaul_limiter::{self as limiter, Definition, Invalid, Limits, Pause, Prio
 use longhaul_types::duration;
 use serde_json::Value;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
-impl From<Invalid> for Refusal {
+impl From<Invalid> for ApiError {
     fn from(Invalid { field, reason }: Invalid) -> Self {
         Self::invalid(reason).about(field)
     }
@@ -141,11 +141,11 @@ fn timeout(text: &str) -> Result<Duration, Invalid> {
 }
 
 /// Returns a definition with the fields of a JSON merge patch (RFC 7396).
-pub(crate) fn patched(definition: &Definition, patch: &Value) -> Result<Definition, Refusal> {
+pub(crate) fn patched(definition: &Definition, patch: &Value) -> Result<Definition, ApiError> {
     let mut settings = serde_json::to_value(of(definition)).expect("plain values");
     merge(&mut settings, patch);
     let settings = serde_path_to_error::deserialize(settings).map_err(|error| {
-        Refusal::invalid(QueueSettings::explain(&error.to_string()))
+        ApiError::invalid(QueueSettings::explain(&error.to_string()))
             .about(&error.path().to_string())
     })?;
     Ok(parse(settings, definition.pause.clone())?)

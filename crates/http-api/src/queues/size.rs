@@ -4,7 +4,7 @@
 
 use longhaul_limiter::HubQueues;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// Maximum size of the names in the task queues of a task hub. The rest of a task queue has a small, bounded size.
 const BYTES_MAX: usize = 4 << 20;
@@ -13,7 +13,7 @@ const BYTES_MAX: usize = 4 << 20;
 const ENTRY_BYTES: usize = 64;
 
 /// Refuses a change that grows the task queues beyond the limit. Those that exceed it already can be paused, changed and reduced.
-pub(super) fn check(before: &HubQueues, after: &HubQueues) -> Result<(), Refusal> {
+pub(super) fn check(before: &HubQueues, after: &HubQueues) -> Result<(), ApiError> {
     let size = bytes(after);
     if size <= BYTES_MAX || size <= bytes(before) {
         return Ok(());
@@ -22,7 +22,7 @@ pub(super) fn check(before: &HubQueues, after: &HubQueues) -> Result<(), Refusal
         "the names in the task queues of this task hub would take {size} bytes, and the limit is {BYTES_MAX}; \
          each name of a task queue, of its work or of a tenant counts with its length and {ENTRY_BYTES} bytes"
     );
-    Err(Refusal::invalid(message).hint(
+    Err(ApiError::invalid(message).hint(
         "replace names with a prefix such as Send*, or remove task queues or the settings of single tenants",
     ))
 }

@@ -12,7 +12,7 @@ use longhaul_http_types::{
 
 use super::Wanted;
 use super::warnings::warning;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::ApiState;
 
 /// Maximum number of instances whose plans are read.
@@ -48,7 +48,7 @@ pub(crate) async fn preview(
     hub: &str,
     wanted: &Wanted,
     sample: Vec<InstanceKey>,
-) -> Result<BatchRewinds, Refusal> {
+) -> Result<BatchRewinds, ApiError> {
     let _permit = api.budget().take().await?;
     let plans = sample.into_iter().map(|key| async move {
         let plan = super::plan(api, (hub, &key), wanted).await;
@@ -71,7 +71,7 @@ pub(super) struct Combined {
 }
 
 impl Combined {
-    pub(super) fn add(&mut self, id: &str, plan: Result<RewindPlan, Refusal>) {
+    pub(super) fn add(&mut self, id: &str, plan: Result<RewindPlan, ApiError>) {
         let plan = match plan {
             Ok(plan) => plan,
             Err(refusal)

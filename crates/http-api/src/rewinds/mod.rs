@@ -5,7 +5,7 @@ pub(crate) mod advice;
 pub(crate) mod batch;
 mod events;
 mod plan;
-mod refusals;
+mod rejections;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -22,7 +22,7 @@ use longhaul_types::{ExecutionId, Feature, excerpt};
 use serde::{Deserialize, Serialize};
 
 use self::events::Events;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, to_hub};
 
 /// The options of a rewind as a request gives them. Batch jobs store them.
@@ -92,17 +92,17 @@ impl Wanted {
     }
 
     /// Rejects all options, for a request with another action.
-    pub(crate) fn forbid(&self) -> Result<(), Refusal> {
+    pub(crate) fn forbid(&self) -> Result<(), ApiError> {
         self.fields().next().map_or(Ok(()), |field| {
             Err(
-                Refusal::invalid(format!("{field} is only valid with the rewind action"))
+                ApiError::invalid(format!("{field} is only valid with the rewind action"))
                     .about(field),
             )
         })
     }
 
     /// Rejects options that contradict each other, or that the cluster does not support yet.
-    pub(crate) fn check(&self, api: &ApiState) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, api: &ApiState) -> Result<(), ApiError> {
         self.check_fields()?;
         if self.drop_events && self.from.is_none() {
             api.router().require(Feature::AcknowledgedEvents)?;
@@ -110,31 +110,31 @@ impl Wanted {
         Ok(())
     }
 
-    fn check_fields(&self) -> Result<(), Refusal> {
+    fn check_fields(&self) -> Result<(), ApiError> {
         if let Some(field) = self
             .fields()
             .next()
             .filter(|it| ["call", "failedCall"].contains(it))
         {
-            let refusal = Refusal::invalid(format!("{field} requires from")).about(field);
+            let refusal = ApiError::invalid(format!("{field} requires from")).about(field);
             return Err(refusal.hint("set from to the name of the step"));
         }
         if self.only_failed && self.from.is_some() {
             return Err(
-                Refusal::invalid("from and onlyFailed cannot be combined").about("onlyFailed")
+                ApiError::invalid("from and onlyFailed cannot be combined").about("onlyFailed")
             );
         }
         match (self.call, self.failed_call) {
-            (Some(0), _) => Err(Refusal::invalid("calls are numbered from 1").about("call")),
+            (Some(0), _) => Err(ApiError::invalid("calls are numbered from 1").about("call")),
             (Some(_), true) => {
-                Err(Refusal::invalid("call and failedCall cannot be combined").about("call"))
+                Err(ApiError::invalid("call and failedCall cannot be combined").about("call"))
             }
             _ => Ok(()),
         }
     }
 
     /// Returns the options for one instance.
-    async fn resolve(&self, api: &ApiState, key: &InstanceKey) -> Result<RewindOptions, Refusal> {
+    async fn resolve(&self, api: &ApiState, key: &InstanceKey) -> Result<RewindOptions, ApiError> {
         let mut options = RewindOptions {
             from: self.from.clone().map(|name| FromStep {
                 name,
@@ -156,7 +156,7 @@ impl Wanted {
                 let (id, name) = (key.id.as_str(), excerpt::of(&from.name));
                 let message =
                     format!("cannot rewind instance {id:?}: it has no failed call named '{name}'");
-                Refusal::new(ErrorCode::FailedPrecondition, message)
+                ApiError::new(ErrorCode::FailedPrecondition, message)
                     .hint("check the name, or select the call by its number")
             })?;
             from.call = Some(failed.call);
@@ -173,7 +173,7 @@ pub(crate) async fn rewind(
     wanted: &Wanted,
     execution: Option<ExecutionId>,
     reason: Option<String>,
-) -> Result<Events, Refusal> {
+) -> Result<Events, ApiError> {
     let mut options = wanted.resolve(api, key).await?;
     options.if_execution = execution.or(options.if_execution);
     let scope = (&options, wanted.compensations());
@@ -185,7 +185,7 @@ pub(crate) async fn rewind(
     let (events, checked) = match accepted {
         Ok(accepted) => accepted,
         Err(refusal) => {
-            return Err(refusals::explain(api, (hub, key), &options, refusal).await);
+            return Err(rejections::explain(api, (hub, key), &options, refusal).await);
         }
     };
     let instance_id = key.id.as_str().to_owned();
@@ -206,7 +206,7 @@ pub(crate) async fn plan(
     api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     wanted: &Wanted,
-) -> Result<RewindPlan, Refusal> {
+) -> Result<RewindPlan, ApiError> {
     let options = wanted.resolve(api, key).await?;
     let router = api.router();
     let preview = match router
@@ -215,7 +215,7 @@ pub(crate) async fn plan(
     {
         Ok(preview) => preview,
         Err(refusal) => {
-            return Err(refusals::explain_for_plan(api, (hub, key), &options, refusal).await);
+            return Err(rejections::explain_for_plan(api, (hub, key), &options, refusal).await);
         }
     };
     let situation = advice::Situation::read(router, key).await?;

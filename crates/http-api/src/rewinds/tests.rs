@@ -8,14 +8,14 @@ use longhaul_engine::rewind::{
     Step, StepOutcome, WorkKind,
 };
 use longhaul_http_types::{ErrorCode, PartKind, RewindPlan};
-use longhaul_routing::{Parent, RewindRefusal};
+use longhaul_routing::{Parent, RewindRejection};
 use longhaul_types::{InstanceId, Timestamp};
 use serde_json::json;
 
 use super::advice::{Decision, Plain, Situation};
 use super::batch::Combined;
 use super::{Wanted, refusals};
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 fn id(text: &str) -> InstanceId {
     InstanceId::trusted(text)
@@ -227,8 +227,8 @@ fn a_sub_orchestration_is_left_to_a_parent_that_has_not_failed_with_it() {
 
 #[test]
 fn a_completed_instance_lists_the_steps_to_start_from() {
-    let refusal = RewindRefusal::Obstacle(Obstacle::NeedsStep);
-    let refusal = refusals::describe(
+    let refusal = RewindRejection::Obstacle(Obstacle::NeedsStep);
+    let refusal = rejections::describe(
         ("shop", &id("a")),
         &RewindOptions::default(),
         refusal,
@@ -295,7 +295,7 @@ fn options_that_need_a_step_or_contradict_each_other_are_rejected() {
         ),
     ] {
         assert_eq!(
-            wanted.check_fields().err().as_ref().map(Refusal::message),
+            wanted.check_fields().err().as_ref().map(ApiError::message),
             expected
         );
     }
@@ -311,8 +311,8 @@ fn plans_are_combined_by_step_and_by_kind_of_warning() {
     let plan: RewindPlan = serde_json::from_str(&plan.to_string()).expect("a plan");
     let mut combined = Combined::default();
     combined.add("a", Ok(plan.clone()));
-    combined.add("b", Err(Refusal::invalid("no such step")));
-    combined.add("c", Err(Refusal::new(ErrorCode::Unavailable, "no leader")));
+    combined.add("b", Err(ApiError::invalid("no such step")));
+    combined.add("c", Err(ApiError::new(ErrorCode::Unavailable, "no leader")));
     combined.add("d", Ok(plan));
     let rewinds = combined.finish();
     assert_eq!(

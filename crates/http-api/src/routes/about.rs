@@ -4,8 +4,8 @@ use axum::extract::State;
 use longhaul_http_types::{About, Diagnostics, LogLevel};
 
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Returns this server's identity, limits and addresses.
@@ -33,6 +33,6 @@ pub(super) async fn log_level(
 ) -> Answer<LogLevel> {
     crate::audit::notes().object("set log level", wanted.level.clone());
     api.set_log_level(&wanted.level)
-        .map_err(|why| Refusal::invalid(why).about("level"))?;
+        .map_err(|why| ApiError::invalid(why).about("level"))?;
     answer(wanted)
 }

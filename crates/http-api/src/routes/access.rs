@@ -13,9 +13,9 @@ use longhaul_http_types::{
 
 use super::{Answer, Done, answer};
 use crate::accounts::OverTls;
+use crate::api_error::ApiError;
 use crate::audit;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Returns the caller's identity and permissions, and how users can sign in.
@@ -37,7 +37,7 @@ pub(super) async fn sign_in(
     over: Option<Extension<OverTls>>,
     client: Option<Extension<IpAddr>>,
     Body(request): Body<SessionRequest>,
-) -> Result<impl IntoResponse, Refusal> {
+) -> Result<impl IntoResponse, ApiError> {
     let over = over.map_or(OverTls(false), |Extension(over)| over);
     let client = client.map(|Extension(client)| client);
     audit::notes().object("sign in", "a session".to_owned());
@@ -63,12 +63,12 @@ pub(super) async fn sign_out(
         Ok(caller) => api.accounts().sign_out(caller).await,
         Err(_) => Ok(()),
     };
-    (cookie, ended.map(|()| Done).map_err(Refusal::from))
+    (cookie, ended.map(|()| Done).map_err(ApiError::from))
 }
 
 /// Revokes all sessions and access tokens for every caller. API keys remain valid.
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "access", responses((status = 204)))]
-pub(super) async fn end_all(State(api): State<ApiState>) -> Result<Done, Refusal> {
+pub(super) async fn end_all(State(api): State<ApiState>) -> Result<Done, ApiError> {
     api.accounts().end_sessions().await?;
     Ok(Done)
 }
@@ -127,7 +127,7 @@ fn described(key: &Key) -> String {
 pub(super) async fn enable(
     State(api): State<ApiState>,
     Path(name): Path<String>,
-) -> Result<Done, Refusal> {
+) -> Result<Done, ApiError> {
     audit::notes().object("enable", format!("key {name}"));
     api.accounts().enable_key(name).await?;
     Ok(Done)
@@ -139,7 +139,7 @@ pub(super) async fn enable(
 pub(super) async fn revoke(
     State(api): State<ApiState>,
     Path(name): Path<String>,
-) -> Result<Done, Refusal> {
+) -> Result<Done, ApiError> {
     audit::notes().object("revoke", format!("key {name}"));
     api.accounts().revoke_key(name).await?;
     Ok(Done)
@@ -182,7 +182,7 @@ pub(super) async fn lock_out(
 pub(super) async fn let_in(
     State(api): State<ApiState>,
     Path((issuer, subject)): Path<(String, String)>,
-) -> Result<Done, Refusal> {
+) -> Result<Done, ApiError> {
     audit::notes().object("let in", format!("{subject} ({issuer})"));
     api.accounts().let_in(Principal { issuer, subject }).await?;
     Ok(Done)

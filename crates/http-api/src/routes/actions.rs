@@ -16,10 +16,10 @@ use super::orchestrations::input;
 use super::{Answer, answer};
 use crate::actions::as_output;
 use crate::allowed_actions;
+use crate::api_error::ApiError;
 use crate::audit;
 use crate::caller_trace::CallerTrace;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::retry::{self, Timers};
 use crate::rewinds::{self, Wanted};
@@ -32,7 +32,7 @@ async fn permitted(
     id: &str,
     verb: &str,
     of: impl FnOnce(Actions) -> ActionPermit,
-) -> Result<(Hub, InstanceKey), Refusal> {
+) -> Result<(Hub, InstanceKey), ApiError> {
     let (hub, key) = key(api, hub, id)?;
     let view = view(api, &hub, &key).await?;
     let status = allowed_actions::read_status(api, &view).await?;
@@ -44,10 +44,10 @@ async fn permitted(
     Ok((hub, key))
 }
 
-fn check(permit: &ActionPermit, verb: &str, id: &str) -> Result<(), Refusal> {
+fn check(permit: &ActionPermit, verb: &str, id: &str) -> Result<(), ApiError> {
     allowed_actions::check(permit).map_err(|refusal| {
         let reason = refusal.message();
-        Refusal::new(
+        ApiError::new(
             refusal.code(),
             format!("cannot {verb} instance {id:?}: {reason}"),
         )
@@ -60,11 +60,11 @@ fn done(key: &InstanceKey) -> Answer<InstanceRef> {
     })
 }
 
-fn only_reason(request: ReasonRequest) -> Result<Option<String>, Refusal> {
+fn only_reason(request: ReasonRequest) -> Result<Option<String>, ApiError> {
     Wanted::from(&request).forbid()?;
     match request.execution_id {
         Some(_) => Err(
-            Refusal::invalid("executionId is only valid with the rewind action")
+            ApiError::invalid("executionId is only valid with the rewind action")
                 .about("executionId"),
         ),
         None => Ok(request.reason),
@@ -108,7 +108,7 @@ async fn check_room_during_upgrade(
     api: &ApiState,
     key: &InstanceKey,
     event: &RaiseEventRequest,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let router = api.router();
     if router.has(Feature::AcknowledgedEvents) {
         return Ok(());
@@ -127,7 +127,7 @@ async fn check_room_during_upgrade(
         LateEvents::COUNT_MAX,
         LateEvents::BYTES_MAX >> 20
     );
-    Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+    Err(ApiError::new(ErrorCode::FailedPrecondition, message)
         .hint("rewind the instance, and then send the event again"))
 }
 
@@ -241,7 +241,7 @@ pub(super) async fn retry(
     if how.no_hold == Some(true) {
         if how.force == Some(true) || how.replay == Some(true) {
             return Err(
-                Refusal::invalid("noHold cannot be combined with force or replay")
+                ApiError::invalid("noHold cannot be combined with force or replay")
                     .about("noHold")
                     .hint("send them in separate requests"),
             );

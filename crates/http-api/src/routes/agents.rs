@@ -15,8 +15,8 @@ use utoipa::IntoParams;
 
 use super::entities::{entity_id, find, no_entity, parts};
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::json::{Body, Query};
-use crate::refusal::Refusal;
 use crate::state::{ApiState, to_hub};
 use crate::{agent, render};
 
@@ -51,7 +51,7 @@ pub(super) async fn list(
         (None, None) => format!("@{AGENT_PREFIX}"),
         (Some(name), key) => format!("@{name}@{}", key.unwrap_or_default()),
         (None, Some(_)) => {
-            let refusal = Refusal::invalid("a search by key requires the name of the entities");
+            let refusal = ApiError::invalid("a search by key requires the name of the entities");
             return Err(refusal.about("key").hint("add the parameter name"));
         }
     };
@@ -102,7 +102,7 @@ pub(super) async fn get(
     let (id, modified_at) = (key.id.as_str().to_owned(), render::time(view.modified_at));
     let read = transcript(id, modified_at, view.backlog.into(), size, &state);
     answer(read.ok_or_else(|| {
-        Refusal::not_found(format!(
+        ApiError::not_found(format!(
             "the state of entity {} is not a conversation",
             key.id
         ))
@@ -118,11 +118,11 @@ pub(super) async fn message(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(AgentMessageRequest { text }): Body<AgentMessageRequest>,
-) -> Result<(StatusCode, Json<InstanceRef>), Refusal> {
+) -> Result<(StatusCode, Json<InstanceRef>), ApiError> {
     let hub = api.hub(&hub)?;
     let instance_id = session_id(&id)?.as_str().to_owned();
     if text.trim().is_empty() {
-        return Err(Refusal::invalid("the message is empty").about("text"));
+        return Err(ApiError::invalid("the message is empty").about("text"));
     }
     // The agent runs each correlation id once, so it must differ from those of all earlier messages of the session.
     let correlation_id = format!(
@@ -142,13 +142,13 @@ pub(super) async fn message(
     Ok((StatusCode::ACCEPTED, Json(InstanceRef { instance_id })))
 }
 
-fn session_id(id: &str) -> Result<InstanceId, Refusal> {
+fn session_id(id: &str) -> Result<InstanceId, ApiError> {
     let id = entity_id(id).ok().filter(|it| {
         it.entity_name()
             .is_some_and(|name| name.starts_with(AGENT_PREFIX))
     });
     id.ok_or_else(|| {
-        Refusal::invalid(format!("the ID of a session is @{AGENT_PREFIX}-AGENT@KEY")).about("id")
+        ApiError::invalid(format!("the ID of a session is @{AGENT_PREFIX}-AGENT@KEY")).about("id")
     })
 }
 

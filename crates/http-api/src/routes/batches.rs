@@ -19,6 +19,7 @@ use longhaul_types::{HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{Answer, answer, orchestrations};
+use crate::api_error::ApiError;
 use crate::attention;
 use crate::audit;
 use crate::batches::selection::Counted;
@@ -26,7 +27,6 @@ use crate::batches::{self, HUB, HUB_TAG, Job, ORCHESTRATION, Operation, Target, 
 use crate::filter::{Clock, Filter};
 use crate::json::Body;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::rewinds::{self, Wanted};
 use crate::search::{self, search};
 use crate::state::{ApiState, Hub, to_hub};
@@ -50,7 +50,7 @@ pub(super) async fn create(
     caller: Permitted,
     Path(hub): Path<String>,
     Body(request): Body<BatchRequest>,
-) -> Result<(StatusCode, Json<serde_json::Value>), Refusal> {
+) -> Result<(StatusCode, Json<serde_json::Value>), ApiError> {
     let hub = api.hub(&hub)?;
     let rewind = Wanted::from(&request);
     match request.action {
@@ -59,11 +59,13 @@ pub(super) async fn create(
     }
     let is_retry = request.action == BatchAction::Retry;
     if request.no_hold == Some(true) && !is_retry {
-        return Err(Refusal::invalid("noHold is only valid with the retry action").about("noHold"));
+        return Err(
+            ApiError::invalid("noHold is only valid with the retry action").about("noHold"),
+        );
     }
     if request.force == Some(true) && (!is_retry || request.no_hold == Some(true)) {
         let message = "force is only valid with the retry action, and not with noHold";
-        return Err(Refusal::invalid(message).about("force"));
+        return Err(ApiError::invalid(message).about("force"));
     }
     let (mut target, terms) = target(&api, &request)?;
     if rewind.reopen && request.instance_ids.is_none() {
@@ -88,7 +90,7 @@ pub(super) async fn create(
             unmatched::check(router, (hub.id, &filter), &matches, Report::All, terms).await;
         if let Some(reason) = misspelled.filter(|_| request.dry_run != Some(true)) {
             let hint = "correct or remove the term";
-            return Err(Refusal::invalid(reason).about("q").hint(hint));
+            return Err(ApiError::invalid(reason).about("q").hint(hint));
         }
     }
     let respond = |status, value: serde_json::Result<serde_json::Value>| {
@@ -150,17 +152,17 @@ pub(super) async fn create(
 }
 
 /// Returns the selection of instances in a request, and the terms of its filter.
-fn target(api: &ApiState, request: &BatchRequest) -> Result<(Target, Vec<Term>), Refusal> {
+fn target(api: &ApiState, request: &BatchRequest) -> Result<(Target, Vec<Term>), ApiError> {
     let now = api.now();
     let as_of = request.as_of.map_or(now, |as_of| as_of.min(now));
     // With a time, a step that runs twice does not reopen the instances that have finished since its first run.
     let is_planned =
         request.as_of.is_some() || request.dry_run == Some(true) || request.reopen == Some(true);
     match (&request.instance_ids, &request.q) {
-        (Some(_), Some(_)) => Err(Refusal::invalid("instanceIds and q cannot be combined")
+        (Some(_), Some(_)) => Err(ApiError::invalid("instanceIds and q cannot be combined")
             .about("q")
             .hint("send either instanceIds or q")),
-        (Some(ids), None) if ids.len() > LISTED_MAX => Err(Refusal::invalid(format!(
+        (Some(ids), None) if ids.len() > LISTED_MAX => Err(ApiError::invalid(format!(
             "instanceIds has {} IDs, at most {LISTED_MAX} are allowed",
             ids.len()
         ))
@@ -203,7 +205,7 @@ async fn plan(
     hub: &Hub,
     operation: &Operation,
     target: &Target,
-) -> Result<(BatchPlan, Vec<InstanceView>, Vec<usize>), Refusal> {
+) -> Result<(BatchPlan, Vec<InstanceView>, Vec<usize>), ApiError> {
     let mut plan = BatchPlan {
         as_of: target.as_of(),
         matches: 0,
@@ -324,7 +326,7 @@ async fn read(
     hub: &Hub,
     client: HubId,
     id: InstanceId,
-) -> Result<(Job, Batch), Refusal> {
+) -> Result<(Job, Batch), ApiError> {
     let key = InstanceKey::new(client, id);
     let view = api.look_up(&key).await?;
     let job = view
@@ -332,7 +334,7 @@ async fn read(
         .and_then(|view| Some((Job::of_view(view)?, view)));
     let job = job.filter(|(job, _)| job.hub.eq_ignore_ascii_case(&hub.name));
     let (job, view) = job.ok_or_else(|| {
-        Refusal::not_found(format!(
+        ApiError::not_found(format!(
             "there is no batch job {} in task hub {}",
             key.id, hub.name
         ))
@@ -345,12 +347,12 @@ async fn named(
     api: &ApiState,
     hub: &str,
     id: &str,
-) -> Result<(Hub, HubId, InstanceId, Job, Batch), Refusal> {
+) -> Result<(Hub, HubId, InstanceId, Job, Batch), ApiError> {
     let hub = api.hub(hub)?;
-    let id = InstanceId::parse(id).map_err(|it| Refusal::invalid(it.to_string()).about("id"))?;
+    let id = InstanceId::parse(id).map_err(|it| ApiError::invalid(it.to_string()).about("id"))?;
     let client = api
         .jobs_hub()
-        .ok_or_else(|| Refusal::not_found("there are no batch jobs"))?;
+        .ok_or_else(|| ApiError::not_found("there are no batch jobs"))?;
     let (job, batch) = read(api, &hub, client, id.clone()).await?;
     Ok((hub, client, id, job, batch))
 }
@@ -402,7 +404,7 @@ pub(super) async fn cancel(
 ) -> Answer<Batch> {
     let (hub, client, id, _, batch) = named(&api, &hub, &id).await?;
     if batch.ended_at.is_some() {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::FailedPrecondition,
             "the batch job has already ended",
         ));

@@ -10,12 +10,12 @@ use utoipa::IntoParams;
 
 use super::orchestrations::filter;
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::breakdown::{CauseCounts, add_other_failed_steps, add_steps};
 use crate::cause_alias::CauseAliases;
 use crate::filter::Filter;
 use crate::json::Query;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::search;
 use crate::state::ApiState;
@@ -62,7 +62,7 @@ pub(super) async fn breakdown(
     answer(breakdown)
 }
 
-async fn count(api: &ApiState, hub: HubId, filter: Filter) -> Result<Breakdown, Refusal> {
+async fn count(api: &ApiState, hub: HubId, filter: Filter) -> Result<Breakdown, ApiError> {
     let as_of = api.now();
     let mut counts = CauseCounts::default();
     let reached = search::each(api, hub, &filter, |view| counts.add(view)).await?;

@@ -8,8 +8,8 @@ use longhaul_http_types::{
 use longhaul_proto::admin::v1 as admin;
 
 use super::{Answer, answer, overview};
+use crate::api_error::ApiError;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Returns the cluster's nodes, partitions and health findings, as seen by the responding node.
@@ -53,7 +53,7 @@ pub(super) async fn renew_bases(State(api): State<ApiState>) -> Answer<BaseRenew
     crate::audit::notes().object("renew bases", "the cluster".to_owned());
     let requested_at = api
         .renew_bases()
-        .map_err(|reason| Refusal::new(ErrorCode::FailedPrecondition, reason))?;
+        .map_err(|reason| ApiError::new(ErrorCode::FailedPrecondition, reason))?;
     answer(BaseRenewal { requested_at })
 }
 
@@ -158,7 +158,7 @@ pub(super) async fn set_state(
         NodeState::Draining => admin::NodeState::Draining,
         NodeState::Leaving => admin::NodeState::Leaving,
         NodeState::Gone => {
-            return Err(Refusal::invalid(
+            return Err(ApiError::invalid(
                 "a node cannot be set to gone; it becomes gone when it has no replica left",
             )
             .about("state")

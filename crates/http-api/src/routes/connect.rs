@@ -7,9 +7,9 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::connecting::Connecting;
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 /// Languages whose SDK has no work item filters. Their workers would fail other applications' work, so their examples run
@@ -100,7 +100,7 @@ pub(super) async fn connect(
     let host = host.unwrap_or_else(|| bound.to_owned());
     let hub = parameters.hub.unwrap_or_else(|| "default".to_owned());
     // The examples are commands and source code, which no link may extend.
-    HubName::parse(&hub).map_err(|invalid| Refusal::invalid(invalid.to_string()).about("hub"))?;
+    HubName::parse(&hub).map_err(|invalid| ApiError::invalid(invalid.to_string()).about("hub"))?;
     let connecting = api.connecting();
     let endpoint = connecting.endpoint(&host, grpc.port);
     let creates_hubs = api.hubs().is_dynamic();

@@ -25,10 +25,10 @@ use utoipa::IntoParams;
 use super::instance::download;
 use super::orchestrations::input;
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::audit;
 use crate::json::{Body, OptionalBody, Query};
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render::{self, Cut};
 use crate::retry::{self, Timers};
 use crate::state::{ApiState, Hub, to_hub};
@@ -70,7 +70,7 @@ pub(super) async fn list(
         (Some(name), key) => Some(format!("@{name}@{}", key.unwrap_or_default())),
         (None, Some(_)) => {
             return Err(
-                Refusal::invalid("a search by key requires the name of the entity")
+                ApiError::invalid("a search by key requires the name of the entity")
                     .about("key")
                     .hint("add the parameter name"),
             );
@@ -103,7 +103,7 @@ pub(super) async fn find(
     api: &ApiState,
     hub: &Hub,
     query: EntityQuery,
-) -> Result<(Vec<EntityMetadata>, Option<String>), Refusal> {
+) -> Result<(Vec<EntityMetadata>, Option<String>), ApiError> {
     let _permit = api.budget().take().await?;
     let request = QueryEntitiesRequest { query: Some(query) };
     let found = api
@@ -118,9 +118,9 @@ pub(super) async fn find(
 }
 
 /// Parses the entity id in a path.
-pub(super) fn entity_id(id: &str) -> Result<InstanceId, Refusal> {
+pub(super) fn entity_id(id: &str) -> Result<InstanceId, ApiError> {
     InstanceId::parse_entity(id)
-        .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("id"))
+        .map_err(|invalid| ApiError::invalid(invalid.to_string()).about("id"))
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -171,7 +171,7 @@ pub(super) async fn get(
 pub(super) async fn state(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
     let view = api.router().client(&key).entity(&key, false).await?;
@@ -180,13 +180,13 @@ pub(super) async fn state(
     Ok(download(state, "state.txt"))
 }
 
-pub(super) fn no_entity(hub: &Hub, id: &InstanceId) -> Refusal {
-    Refusal::not_found(format!("there is no entity {id} in task hub {}", hub.name))
+pub(super) fn no_entity(hub: &Hub, id: &InstanceId) -> ApiError {
+    ApiError::not_found(format!("there is no entity {id} in task hub {}", hub.name))
         .about("id")
         .hint("an entity exists while it has a state, a lock or pending operations")
 }
 
-fn only_failures(hub: &Hub, id: &InstanceId) -> Refusal {
+fn only_failures(hub: &Hub, id: &InstanceId) -> ApiError {
     let hint = phrase!(
         "it has no state, but operations of it have failed; `longhaul entity why {id} --hub {hub}` shows the error",
         id = Phrase::name(id.as_str()),
@@ -268,7 +268,7 @@ pub(super) async fn delete(
         let message = format!(
             "it is locked by {holder}, and another orchestration could enter that critical section"
         );
-        return Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+        return Err(ApiError::new(ErrorCode::FailedPrecondition, message)
             .hint("wait until the lock is released, or terminate its holder"));
     }
     match purge(&api, &hub, vec![id.as_str().to_owned()]).await? {
@@ -291,10 +291,10 @@ pub(super) async fn delete_all(
 ) -> Answer<EntitiesDeleted> {
     let hub = api.hub(&hub)?;
     if name.is_empty() || name.contains('@') {
-        return Err(Refusal::invalid("an entity name cannot be empty or contain @").about("name"));
+        return Err(ApiError::invalid("an entity name cannot be empty or contain @").about("name"));
     }
     if confirm != name {
-        return Err(Refusal::invalid("confirm must repeat the name").about("confirm"));
+        return Err(ApiError::invalid("confirm must repeat the name").about("confirm"));
     }
     audit::notes().object("delete", format!("the entities named {name}"));
     let (until, mut deleted, mut cursor) = (Instant::now() + DELETION_TIME, 0, None);
@@ -328,7 +328,7 @@ pub(super) async fn delete_all(
 }
 
 /// Deletes entities, and returns how many existed.
-async fn purge(api: &ApiState, hub: &Hub, instance_ids: Vec<String>) -> Result<u64, Refusal> {
+async fn purge(api: &ApiState, hub: &Hub, instance_ids: Vec<String>) -> Result<u64, ApiError> {
     for id in &instance_ids {
         audit::notes().instance("delete", id);
     }

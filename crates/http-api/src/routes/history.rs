@@ -14,10 +14,10 @@ use utoipa::IntoParams;
 
 use super::instance::{self, download, key};
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::cursor;
 use crate::history::{self, Context};
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::render::Cut;
 use crate::state::{ApiState, Hub};
 
@@ -98,7 +98,7 @@ pub(super) async fn read<'a>(
     api: &'a ApiState,
     hub: &Hub,
     key: &InstanceKey,
-) -> Result<(SemaphorePermit<'a>, CommittedHistory), Refusal> {
+) -> Result<(SemaphorePermit<'a>, CommittedHistory), ApiError> {
     let permit = api.budget().take().await?;
     let history = api.router().client(key).history(key).await?;
     let history = history.ok_or_else(|| api.no_instance(hub, &key.id))?;
@@ -118,7 +118,7 @@ struct Window {
     next: Option<usize>,
 }
 
-fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Window, Refusal> {
+fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Window, ApiError> {
     let limit = parameters
         .limit
         .unwrap_or(LIMIT_DEFAULT)
@@ -127,7 +127,7 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
         None | Some("asc") => false,
         Some("desc") => true,
         Some(other) => {
-            return Err(Refusal::invalid(format!("unknown order {other}"))
+            return Err(ApiError::invalid(format!("unknown order {other}"))
                 .about("order")
                 .hint("use asc or desc"));
         }
@@ -169,7 +169,7 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
 pub(super) async fn payload(
     State(api): State<ApiState>,
     Path((hub, id, index)): Path<(String, String, usize)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, history) = read(&api, &hub, &key).await?;
     payload_of(history, &key, index)
@@ -180,11 +180,12 @@ pub(super) fn payload_of(
     history: CommittedHistory,
     key: &InstanceKey,
     index: usize,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let event = history::events(history.runs).nth(index);
     let payload = event.and_then(history::payload_of);
-    let payload = payload
-        .ok_or_else(|| Refusal::not_found(format!("event {index} of {} has no payload", key.id)))?;
+    let payload = payload.ok_or_else(|| {
+        ApiError::not_found(format!("event {index} of {} has no payload", key.id))
+    })?;
     Ok(download(payload, &format!("event-{index}.txt")))
 }
 
@@ -195,7 +196,7 @@ pub(super) fn payload_of(
 pub(super) async fn export(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, history) = read(&api, &hub, &key).await?;
     let path = path(&hub.name, key.id.as_str());

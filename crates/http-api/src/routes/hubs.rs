@@ -16,9 +16,9 @@ use longhaul_types::{HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
 use super::{Answer, Done, answer, overview, time_skipping};
+use crate::api_error::ApiError;
 use crate::json::Body;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::search::{COUNTED_MAX, search, visit};
 use crate::state::ApiState;
@@ -99,7 +99,7 @@ async fn check_deletes_nothing(
     api: &ApiState,
     (hub, name): (HubId, &HubName),
     ages: RetentionAges,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let (present, now) = (api.hubs().retention(hub), api.timestamp());
     let (mut count, mut is_complete) = (0_u64, true);
     let _permit = api.budget().take().await?;
@@ -132,7 +132,7 @@ async fn check_deletes_nothing(
         "send \"confirm\": \"{hub}\" to apply it",
         hub = Phrase::name(name)
     );
-    let refusal = Refusal::new(longhaul_http_types::ErrorCode::FailedPrecondition, message);
+    let refusal = ApiError::new(longhaul_http_types::ErrorCode::FailedPrecondition, message);
     Err(refusal.about("confirm").hint(hint))
 }
 
@@ -143,17 +143,17 @@ pub(super) async fn create(
     State(api): State<ApiState>,
     caller: Permitted,
     Body(creation): Body<HubCreation>,
-) -> Result<(StatusCode, Json<Hub>), Refusal> {
+) -> Result<(StatusCode, Json<Hub>), ApiError> {
     let name = name_of(&creation.name)?;
     crate::audit::notes().object("create", format!("task hub {name}"));
     if longhaul_auth::is_internal_hub(name.as_str()) {
-        return Err(
-            Refusal::invalid(format!("the name {name} is reserved for the server itself"))
-                .about("name"),
-        );
+        return Err(ApiError::invalid(format!(
+            "the name {name} is reserved for the server itself"
+        ))
+        .about("name"));
     }
     if api.hubs().resolve(&name).is_some() {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             longhaul_http_types::ErrorCode::AlreadyExists,
             format!("a task hub named {name} already exists"),
         ));
@@ -172,7 +172,7 @@ pub(super) async fn delete(
     caller: Permitted,
     Path(name): Path<String>,
     Body(confirmation): Body<Confirmation>,
-) -> Result<Done, Refusal> {
+) -> Result<Done, ApiError> {
     let found = api.hub(&name)?;
     confirm(&found.name, Some(&confirmation.confirm))?;
     crate::audit::notes().object("delete", format!("task hub {}", found.name));
@@ -181,8 +181,8 @@ pub(super) async fn delete(
     Ok(Done)
 }
 
-fn name_of(text: &str) -> Result<HubName, Refusal> {
-    HubName::parse(text).map_err(|invalid| Refusal::invalid(invalid.to_string()).about("name"))
+fn name_of(text: &str) -> Result<HubName, ApiError> {
+    HubName::parse(text).map_err(|invalid| ApiError::invalid(invalid.to_string()).about("name"))
 }
 
 /// Returns whether a caller who has the right may create and delete task hubs. On a server that is open to all, the right says
@@ -191,12 +191,12 @@ fn manages(api: &ApiState, caller: &Permitted) -> bool {
     caller.is_signed_in() || api.hubs().is_managed()
 }
 
-fn need_management(api: &ApiState, caller: &Permitted) -> Result<(), Refusal> {
+fn need_management(api: &ApiState, caller: &Permitted) -> Result<(), ApiError> {
     if manages(api, caller) {
         return Ok(());
     }
     let message = "only authenticated callers can create and delete task hubs on this server";
-    Err(Refusal::new(longhaul_http_types::ErrorCode::PermissionDenied, message)
+    Err(ApiError::new(longhaul_http_types::ErrorCode::PermissionDenied, message)
         .hint("authenticate with an API key, list the task hub in hubs.create, or set hubs.manage_over_rpc = true"))
 }
 
@@ -285,11 +285,11 @@ fn named(names: BTreeMap<String, BTreeSet<String>>) -> Vec<Name> {
 ///
 /// # Errors
 /// `invalid_argument`, if the names differ.
-pub(super) fn confirm(hub: &str, confirmed: Option<&str>) -> Result<(), Refusal> {
+pub(super) fn confirm(hub: &str, confirmed: Option<&str>) -> Result<(), ApiError> {
     match confirmed {
         Some(confirmed) if confirmed.eq_ignore_ascii_case(hub) => Ok(()),
         _ => Err(
-            Refusal::invalid("the request must confirm the name of the task hub")
+            ApiError::invalid("the request must confirm the name of the task hub")
                 .about("confirm")
                 .hint(phrase!(
                     "send \"confirm\": \"{hub}\" to change this task hub",

@@ -21,12 +21,12 @@ use utoipa::IntoParams;
 
 use super::{Answer, answer};
 use crate::allowed_actions;
+use crate::api_error::ApiError;
 use crate::attention;
 use crate::cursor;
 use crate::history;
 use crate::json::Query;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render::{self, Cut, payload as cut_payload};
 use crate::state::{ApiState, Hub};
 use crate::why;
@@ -38,10 +38,10 @@ const CHILDREN_DEFAULT: usize = 200;
 const CHILDREN_MAX: usize = 1_000;
 
 /// Resolves the task hub and the instance id in a path.
-pub(super) fn key(api: &ApiState, hub: &str, id: &str) -> Result<(Hub, InstanceKey), Refusal> {
+pub(super) fn key(api: &ApiState, hub: &str, id: &str) -> Result<(Hub, InstanceKey), ApiError> {
     let hub = api.hub(hub)?;
     let id = InstanceId::parse(id)
-        .map_err(|invalid| Refusal::invalid(invalid.to_string()).about("id"))?;
+        .map_err(|invalid| ApiError::invalid(invalid.to_string()).about("id"))?;
     let key = InstanceKey::new(hub.id, id);
     Ok((hub, key))
 }
@@ -59,7 +59,7 @@ pub(super) async fn view(
     api: &ApiState,
     hub: &Hub,
     key: &InstanceKey,
-) -> Result<InstanceView, Refusal> {
+) -> Result<InstanceView, ApiError> {
     let view = api.look_up(key).await?;
     view.ok_or_else(|| api.no_instance(hub, &key.id))
 }
@@ -179,7 +179,7 @@ async fn ancestors(api: &ApiState, view: &InstanceView) -> Vec<Ancestor> {
 pub(super) async fn payload(
     State(api): State<ApiState>,
     Path((hub, id, which)): Path<(String, String, String)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
     let view = view(&api, &hub, &key).await?;
     let text = match which.as_str() {
@@ -187,11 +187,11 @@ pub(super) async fn payload(
         "output" => view.output,
         "customStatus" => view.custom_status,
         _ => {
-            return Err(Refusal::not_found(format!("unknown payload {which}"))
+            return Err(ApiError::not_found(format!("unknown payload {which}"))
                 .hint("use input, output or customStatus"));
         }
     };
-    let text = text.ok_or_else(|| Refusal::not_found(format!("{id} has no {which}")))?;
+    let text = text.ok_or_else(|| ApiError::not_found(format!("{id} has no {which}")))?;
     Ok(download(text, &format!("{which}.txt")))
 }
 

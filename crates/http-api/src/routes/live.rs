@@ -20,9 +20,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use utoipa::IntoParams;
 
 use super::{instance, overview};
+use crate::api_error::ApiError;
 use crate::json::Query;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{ApiState, Hub};
 
@@ -66,7 +66,7 @@ pub(super) async fn live(
         [(HeaderName, &'static str); 2],
         Sse<impl Stream<Item = Result<Event, Infallible>>>,
     ),
-    Refusal,
+    ApiError,
 > {
     let topics = parameters.topics.as_deref().unwrap_or_default();
     let wants = |topic| topics.split(',').any(|it| it == topic);
@@ -75,7 +75,7 @@ pub(super) async fn live(
     }
     let hub = parameters.hub.map(|hub| api.hub(&hub)).transpose()?;
     let needed = || {
-        Refusal::invalid("the task hub is missing")
+        ApiError::invalid("the task hub is missing")
             .about("hub")
             .hint("add the parameter hub")
     };
@@ -92,7 +92,7 @@ pub(super) async fn live(
     };
     let permit = api.listeners().clone().try_acquire_owned();
     let permit = permit.map_err(|_| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::TooManyRequests,
             "too many open event streams on this node",
         )
@@ -243,7 +243,7 @@ pub(crate) async fn pulse(
         longhaul_http_types::OverviewPoint,
         longhaul_http_types::Severity,
     ),
-    Refusal,
+    ApiError,
 > {
     let (now, health) = tokio::join!(overview::newest(api), overview::read_health(api));
     Ok((now?, health?.severity))

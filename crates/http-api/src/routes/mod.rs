@@ -37,8 +37,8 @@ use utoipa::openapi::{RefOr, Responses};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouterExt};
 use utoipa_axum::routes;
 
+use crate::api_error::ApiError;
 use crate::body::HasPayload;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 
 pub(crate) use live::{LISTENERS_MAX, pulse};
@@ -226,8 +226,8 @@ pub(crate) fn description(openapi: utoipa::openapi::OpenApi) -> axum::Router<Api
 }
 
 /// Responds to unknown paths below `/api`.
-pub(crate) async fn unknown() -> Refusal {
-    Refusal::not_found("unknown route").hint("GET /openapi.json lists all routes")
+pub(crate) async fn unknown() -> ApiError {
+    ApiError::not_found("unknown route").hint("GET /openapi.json lists all routes")
 }
 
 /// A successful response without a body.
@@ -240,7 +240,7 @@ impl IntoResponse for Done {
 }
 
 /// The return type of most routes.
-type Answer<T> = Result<Json<T>, Refusal>;
+type Answer<T> = Result<Json<T>, ApiError>;
 
 fn answer<T>(value: T) -> Answer<T> {
     Ok(Json(value))

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
 use super::{Answer, answer, instance};
+use crate::api_error::ApiError;
 use crate::attention;
 use crate::caller_trace::CallerTrace;
 use crate::cause_alias::CauseAliases;
@@ -24,7 +25,6 @@ use crate::cursor;
 use crate::filter::{Clock, Filter};
 use crate::json::{Body, Query};
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::search::{self, search};
 use crate::state::{ApiState, to_hub};
@@ -66,7 +66,7 @@ pub(super) fn filter(
     text: Option<&str>,
     root: Option<bool>,
     zone_name: Option<&str>,
-) -> Result<Filter, Refusal> {
+) -> Result<Filter, ApiError> {
     let clock = Clock {
         now: api.now(),
         zone: zone(zone_name)?,
@@ -84,9 +84,9 @@ pub(super) fn filter(
 }
 
 /// Parses the time zone of a request.
-pub(super) fn zone(name: Option<&str>) -> Result<Zone, Refusal> {
+pub(super) fn zone(name: Option<&str>) -> Result<Zone, ApiError> {
     let zone = name.map(str::parse::<Zone>).transpose();
-    let zone = zone.map_err(|unknown| Refusal::invalid(unknown.to_string()).about("zone"))?;
+    let zone = zone.map_err(|unknown| ApiError::invalid(unknown.to_string()).about("zone"))?;
     Ok(zone.unwrap_or_default())
 }
 
@@ -116,7 +116,7 @@ async fn find(
     hub: HubId,
     filter: Filter,
     parameters: Parameters,
-) -> Result<Orchestrations, Refusal> {
+) -> Result<Orchestrations, ApiError> {
     let (filter, direction) = sorted(filter, parameters.sort.as_deref())?;
     let sort = Some(sort_name(filter.order(), direction).to_owned());
     let limit = parameters
@@ -159,7 +159,7 @@ async fn find(
 }
 
 /// Sets the order that a request names, and returns the direction.
-fn sorted(filter: Filter, sort: Option<&str>) -> Result<(Filter, Direction), Refusal> {
+fn sorted(filter: Filter, sort: Option<&str>) -> Result<(Filter, Direction), ApiError> {
     let Some(sort) = sort else {
         return Ok((filter, Direction::Backwards));
     };
@@ -171,7 +171,7 @@ fn sorted(filter: Filter, sort: Option<&str>) -> Result<(Filter, Direction), Ref
         "created" => Order::Created,
         "ended" => Order::Ended,
         _ => {
-            return Err(Refusal::invalid(format!("unknown order {sort}"))
+            return Err(ApiError::invalid(format!("unknown order {sort}"))
                 .about("sort")
                 .hint("use -created, created, -ended or ended"));
         }
@@ -237,7 +237,7 @@ pub(super) async fn start(
     Path(hub): Path<String>,
     trace: CallerTrace,
     Body(start): Body<StartRequest>,
-) -> Result<(StatusCode, [(HeaderName, String); 1], Json<InstanceRef>), Refusal> {
+) -> Result<(StatusCode, [(HeaderName, String); 1], Json<InstanceRef>), ApiError> {
     let replaceable = replaceable(&start)?;
     if start.replace == Some(true) {
         caller.need(Right::Manage, &hub)?;
@@ -260,7 +260,7 @@ pub(super) async fn start(
     };
     let started = api.calls().start_instance(to_hub(&hub, request)?).await;
     let started = started.map_err(|status| {
-        Refusal::of_start(
+        ApiError::of_start(
             status,
             "to run it again, use --replace-finished or send \"replaceFinished\": true; to replace a running instance too, \
              use --replace or send \"replace\": true",
@@ -273,9 +273,9 @@ pub(super) async fn start(
 }
 
 /// Returns the statuses in which an existing instance is replaced.
-fn replaceable(start: &StartRequest) -> Result<StatusSet, Refusal> {
+fn replaceable(start: &StartRequest) -> Result<StatusSet, ApiError> {
     match (start.replace, start.replace_finished) {
-        (Some(true), Some(true)) => Err(Refusal::invalid(
+        (Some(true), Some(true)) => Err(ApiError::invalid(
             "replace and replaceFinished cannot be combined",
         )
         .about("replace")
@@ -293,9 +293,9 @@ fn replaceable(start: &StartRequest) -> Result<StatusSet, Refusal> {
 pub(super) fn input(
     json: Option<JsonText>,
     text: Option<String>,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, ApiError> {
     match (json, text) {
-        (Some(_), Some(_)) => Err(Refusal::invalid("input and inputText cannot be combined")
+        (Some(_), Some(_)) => Err(ApiError::invalid("input and inputText cannot be combined")
             .about("input")
             .hint("send either input or inputText")),
         (json, text) => Ok(json.map(String::from).or(text)),

@@ -17,12 +17,12 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::attention;
 use crate::cause_alias::CauseAliases;
 use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::recent_failures;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{ApiState, Hub};
 
@@ -97,7 +97,7 @@ pub(super) fn steps_of(minutes: u32) -> (u32, u32) {
 }
 
 /// Returns the overview of some task hubs, or of all.
-async fn find(api: &ApiState, hubs: Option<Vec<Hub>>, minutes: u32) -> Result<Overview, Refusal> {
+async fn find(api: &ApiState, hubs: Option<Vec<Hub>>, minutes: u32) -> Result<Overview, ApiError> {
     let (step_seconds, steps) = steps_of(minutes);
     let shown: Vec<Hub> = match &hubs {
         Some(hubs) => hubs.clone(),
@@ -163,7 +163,7 @@ pub(super) async fn health(State(api): State<ApiState>) -> Answer<Health> {
     answer(read_health(&api).await?)
 }
 
-pub(super) async fn read_health(api: &ApiState) -> Result<Health, Refusal> {
+pub(super) async fn read_health(api: &ApiState) -> Result<Health, ApiError> {
     let report = api.admin().health().await?;
     Ok(findings(report.findings))
 }
@@ -197,7 +197,7 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
 }
 
 /// Returns the newest figures of all task hubs.
-pub(super) async fn newest(api: &ApiState) -> Result<OverviewPoint, Refusal> {
+pub(super) async fn newest(api: &ApiState) -> Result<OverviewPoint, ApiError> {
     let (step_seconds, _) = SHORT;
     let history = history(api, None, step_seconds, 1, false).await?;
     let last = history.steps.last();
@@ -210,7 +210,7 @@ async fn history(
     step_seconds: u32,
     steps: u32,
     names: bool,
-) -> Result<admin::Course, Refusal> {
+) -> Result<admin::Course, ApiError> {
     let request = admin::GetCourseRequest {
         hub_id: hub.map_or(0, |hub| hub.0),
         step_seconds,

@@ -14,9 +14,9 @@ use tokio::sync::SemaphorePermit;
 use super::history::{Parameters, export_of, page_of, payload_of};
 use super::instance::{self, key};
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::history::{self, Context};
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::render::{self, Cut};
 use crate::state::{ApiState, Hub};
 
@@ -67,7 +67,7 @@ pub(super) async fn page(
 pub(super) async fn payload(
     State(api): State<ApiState>,
     Path((hub, id, number, index)): Path<(String, String, u32, usize)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, events) = read(&api, &hub, &key, number).await?;
     payload_of(events, &key, index)
@@ -80,7 +80,7 @@ pub(super) async fn payload(
 pub(super) async fn export(
     State(api): State<ApiState>,
     Path((hub, id, number)): Path<(String, String, u32)>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, events) = read(&api, &hub, &key, number).await?;
     let path = path(&hub, &key, number);
@@ -93,7 +93,7 @@ async fn read<'a>(
     hub: &Hub,
     key: &InstanceKey,
     number: u32,
-) -> Result<(SemaphorePermit<'a>, CommittedHistory), Refusal> {
+) -> Result<(SemaphorePermit<'a>, CommittedHistory), ApiError> {
     let permit = api.budget().take().await?;
     let client = api.router().client(key);
     if let Some(events) = client.removed_events(key, number).await? {
@@ -101,7 +101,7 @@ async fn read<'a>(
     }
     instance::view(api, hub, key).await?;
     let message = format!("rewind {number} of {} is not on record", key.id);
-    Err(Refusal::not_found(message).hint(phrase!(
+    Err(ApiError::not_found(message).hint(phrase!(
         "rewinds are numbered from 1, and an instance keeps its last {count}, up to {size} MiB",
         count = limits::RECORDED_REWINDS_MAX,
         size = limits::REMOVED_BYTES_MAX >> 20

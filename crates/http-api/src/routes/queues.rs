@@ -14,10 +14,10 @@ use utoipa::IntoParams;
 
 use super::overview::{MINUTES_DEFAULT, steps_of};
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::json::{Body, Query};
 use crate::queues::series::{Past, unit_seconds};
 use crate::queues::{self, Decision, Mode, QueueFacts, pauses, settings};
-use crate::refusal::Refusal;
 use crate::state::{ApiState, Hub};
 
 /// Maximum number of tenants in a list.
@@ -97,14 +97,14 @@ pub(super) async fn apply(
             let pause = before.get(&name).and_then(|it| it.definition.pause.clone());
             let definition = settings::parse(settings.clone(), pause);
             let definition = definition.map_err(|it| {
-                Refusal::invalid(format!("task queue {name}: {it}")).about(it.field)
+                ApiError::invalid(format!("task queue {name}: {it}")).about(it.field)
             })?;
             if change
                 .queues
                 .insert(name.clone(), Some(definition))
                 .is_some()
             {
-                return Err(Refusal::invalid(format!(
+                return Err(ApiError::invalid(format!(
                     "task queue {name} is listed twice; names are case-insensitive"
                 )));
             }
@@ -165,7 +165,7 @@ async fn shown(
     api: &ApiState,
     facts: &QueueFacts<'_>,
     queues: Vec<&Queue>,
-) -> Result<Vec<types::Queue>, Refusal> {
+) -> Result<Vec<types::Queue>, ApiError> {
     let longest = queues.iter().map(|it| unit_seconds(&it.definition)).max();
     let past = match longest.filter(|seconds| *seconds > 1) {
         Some(seconds) => {
@@ -373,13 +373,13 @@ fn change_of(name: &QueueName, definition: Option<Definition>) -> Change {
     }
 }
 
-fn name_of(text: &str) -> Result<QueueName, Refusal> {
-    queue_name(text).map_err(|reason| Refusal::invalid(reason).about("name"))
+fn name_of(text: &str) -> Result<QueueName, ApiError> {
+    queue_name(text).map_err(|reason| ApiError::invalid(reason).about("name"))
 }
 
-fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queue>, Refusal> {
+fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queue>, ApiError> {
     queues.get(name).ok_or_else(|| {
-        let missing = Refusal::not_found(format!(
+        let missing = ApiError::not_found(format!(
             "there is no task queue {name} in task hub {}",
             hub.name
         ));
@@ -389,10 +389,10 @@ fn find<'a>(queues: &'a HubQueues, hub: &Hub, name: &str) -> Result<&'a Arc<Queu
     })
 }
 
-fn new_pause(api: &ApiState, request: PauseRequest) -> Result<Pause, Refusal> {
+fn new_pause(api: &ApiState, request: PauseRequest) -> Result<Pause, ApiError> {
     let reason = request.reason.unwrap_or_default();
     if reason.chars().count() > REASON_MAX {
-        return Err(Refusal::invalid(format!(
+        return Err(ApiError::invalid(format!(
             "the reason can have at most {REASON_MAX} characters"
         ))
         .about("reason"));

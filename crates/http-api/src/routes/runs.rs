@@ -11,10 +11,10 @@ use utoipa::IntoParams;
 use super::history::read;
 use super::instance::{key, view};
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::comparison::{compare, first_difference};
 use crate::history;
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::{self, Wanted};
 use crate::state::ApiState;
@@ -105,7 +105,7 @@ pub(super) async fn comparison(
     let (hub, left) = key(&api, &hub, &id)?;
     let (_, right) = key(&api, &hub.name, &other)?;
     if left == right {
-        return Err(Refusal::invalid("an instance cannot be compared with itself").about("other"));
+        return Err(ApiError::invalid("an instance cannot be compared with itself").about("other"));
     }
     let (view_left, view_right) = (
         view(&api, &hub, &left).await?,

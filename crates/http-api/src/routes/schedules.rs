@@ -19,11 +19,11 @@ use utoipa::IntoParams;
 
 use super::{Answer, answer};
 use crate::allowed_actions;
+use crate::api_error::ApiError;
 use crate::audit;
 use crate::caller_trace::CallerTrace;
 use crate::json::{Body, Query};
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::schedule::listing::{self, Listing};
 use crate::schedule::lookup::{self, Entity};
 use crate::schedule::operations::{self, Change, Operation};
@@ -40,7 +40,7 @@ const PREVIEW_MAX: usize = 100;
 const SKIPS_FOR_NOW: &str = "the schedule skips overlapping runs, because the cluster cannot queue them before its upgrade to 0.6 \
                              has finished; after the upgrade, set the overlap policy to queue";
 
-type Accepted = Result<Response, Refusal>;
+type Accepted = Result<Response, ApiError>;
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -177,7 +177,7 @@ pub(super) async fn create(
     let entities = lookup::entities(&api, &hub, id).await?;
     if entities.iter().any(Entity::will_exist) {
         let message = format!("schedule {id} already exists");
-        return Err(Refusal::new(ErrorCode::AlreadyExists, message)
+        return Err(ApiError::new(ErrorCode::AlreadyExists, message)
             .about("id")
             .hint("update the existing schedule, or choose a different ID"));
     }
@@ -298,7 +298,7 @@ async fn start_request(
     hub: &Hub,
     entity: &Entity,
     name: &str,
-) -> Result<CreateInstanceRequest, Refusal> {
+) -> Result<CreateInstanceRequest, ApiError> {
     let stored = entity
         .stored
         .as_ref()
@@ -331,14 +331,14 @@ async fn start_request(
             let message = format!(
                 "schedule {name} is in the worker's large payload store, which the server cannot read"
             );
-            let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+            let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
             Err(refusal.hint("start its orchestration with `longhaul instance start`"))
         }
     }
 }
 
 /// Tells a cron schedule of a manual run, so that its overlap policy covers the run.
-async fn watch(api: &ApiState, hub: &Hub, entity: &Entity, run: &str) -> Result<(), Refusal> {
+async fn watch(api: &ApiState, hub: &Hub, entity: &Entity, run: &str) -> Result<(), ApiError> {
     let Operation { name, input, .. } = longhaul_cron::Request::Watch(run.to_owned()).into();
     let signal = SignalEntityRequest {
         instance_id: entity.key.id.as_str().to_owned(),
@@ -379,10 +379,10 @@ async fn change(
     send(api, &hub, entity, change, parameters).await
 }
 
-fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result<(), Refusal> {
+fn check_update(request: &ScheduleRequest, entity: &Entity, now: Time) -> Result<(), ApiError> {
     validation::update(request, entity.kind)?;
     if !entity.will_exist() {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::FailedPrecondition,
             "it is being deleted",
         ));
@@ -408,7 +408,7 @@ async fn send(
 ) -> Accepted {
     let wait = Duration::try_from_secs_f64(parameters.wait.unwrap_or(0.0));
     let wait =
-        wait.map_err(|_| Refusal::invalid("wait must be from 0 to 30 seconds").about("wait"))?;
+        wait.map_err(|_| ApiError::invalid("wait must be from 0 to 30 seconds").about("wait"))?;
     let operation = match (entity.kind, change) {
         (Kind::Cron, _) => {
             if let Some(settings) = change.settings() {
@@ -446,7 +446,7 @@ async fn send(
 }
 
 /// Applies the limits for starting an instance, because the runs of a cron schedule are not checked again.
-fn check_limits(api: &ApiState, hub: &Hub, settings: &ScheduleRequest) -> Result<(), Refusal> {
+fn check_limits(api: &ApiState, hub: &Hub, settings: &ScheduleRequest) -> Result<(), ApiError> {
     let limits = longhaul_frontend::Limits {
         payload_bytes: usize::try_from(api.payload_limit(hub)).unwrap_or(usize::MAX),
         ..api.settings().limits
@@ -467,6 +467,6 @@ fn interval(entity: &Entity) -> Option<&Interval> {
     }
 }
 
-async fn sdk(api: &ApiState, hub: &Hub, of_state: Option<Sdk>) -> Result<Sdk, Refusal> {
+async fn sdk(api: &ApiState, hub: &Hub, of_state: Option<Sdk>) -> Result<Sdk, ApiError> {
     workers::sdk(&api.work(Some(hub.id)).await?.streams, of_state)
 }

@@ -8,8 +8,8 @@ use longhaul_partition::{AdvanceError, Obstacle, Pace, TimeSkipping, WaitFor};
 use longhaul_types::duration;
 
 use super::{Answer, Done, answer, instance};
+use crate::api_error::ApiError;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{ApiState, Hub};
 use crate::why::clock::{describe, owner};
@@ -30,7 +30,7 @@ pub(super) async fn advance(
     let limit = request.timeout.as_deref().map(|it| parse(it, "timeout"));
     let limit = limit.transpose()?.unwrap_or(TIMEOUT);
     if limit.is_zero() {
-        return Err(Refusal::invalid("the timeout must be longer than zero").about("timeout"));
+        return Err(ApiError::invalid("the timeout must be longer than zero").about("timeout"));
     }
     let object = format!(
         "task hub {}: by {}",
@@ -47,12 +47,12 @@ pub(super) async fn advance(
     let advancing = tokio::time::timeout(limit, skipping.advance(hub.id, by, pace));
     match until_stopped(&api, advancing).await? {
         Ok(Ok(offset)) => answer(clock(&api, offset)),
-        Ok(Err(error @ AdvanceError::TooFar)) => Err(Refusal::invalid(error.to_string())
+        Ok(Err(error @ AdvanceError::TooFar)) => Err(ApiError::invalid(error.to_string())
             .about("by")
             .hint("use a shorter duration, or another task hub")),
         Ok(Err(error @ AdvanceError::WorkerClock)) => {
             let message = format!("cannot advance the clock: {error}");
-            Err(Refusal::new(ErrorCode::FailedPrecondition, message)
+            Err(ApiError::new(ErrorCode::FailedPrecondition, message)
                 .hint("pass shorter durations to these orchestrations as input"))
         }
         Err(_) => {
@@ -68,7 +68,7 @@ pub(super) async fn advance(
 pub(super) async fn completion(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Result<Done, Refusal> {
+) -> Result<Done, ApiError> {
     let (hub, key) = instance::key(&api, &hub, &id)?;
     let skipping = enabled(&api)?;
     instance::view(&api, &hub, &key).await?;
@@ -86,10 +86,10 @@ pub(super) fn clock(api: &ApiState, offset: Duration) -> HubClock {
     }
 }
 
-fn enabled(api: &ApiState) -> Result<&TimeSkipping, Refusal> {
+fn enabled(api: &ApiState) -> Result<&TimeSkipping, ApiError> {
     let skipping = api.router().partitions().time_skipping();
     skipping.ok_or_else(|| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::FailedPrecondition,
             "this server does not skip time",
         )
@@ -97,13 +97,13 @@ fn enabled(api: &ApiState) -> Result<&TimeSkipping, Refusal> {
     })
 }
 
-fn parse(text: &str, field: &str) -> Result<Duration, Refusal> {
-    duration::parse(text).map_err(|invalid| Refusal::invalid(invalid.to_string()).about(field))
+fn parse(text: &str, field: &str) -> Result<Duration, ApiError> {
+    duration::parse(text).map_err(|invalid| ApiError::invalid(invalid.to_string()).about(field))
 }
 
-async fn until_stopped<T>(api: &ApiState, waiting: impl Future<Output = T>) -> Result<T, Refusal> {
+async fn until_stopped<T>(api: &ApiState, waiting: impl Future<Output = T>) -> Result<T, ApiError> {
     let ended = api.stopping().run_until_cancelled(waiting).await;
-    ended.ok_or_else(|| Refusal::new(ErrorCode::Unavailable, "the server is stopping"))
+    ended.ok_or_else(|| ApiError::new(ErrorCode::Unavailable, "the server is stopping"))
 }
 
 /// Explains an advance that has not ended in time.
@@ -112,7 +112,7 @@ fn timed_out(
     hub: &Hub,
     (moved, by): (Duration, Duration),
     limit: Duration,
-) -> Refusal {
+) -> ApiError {
     let [moved, by, limit] =
         [Duration::from_secs(moved.as_secs()), by, limit].map(humantime::format_duration);
     let mut message = format!("the clock has advanced by {moved} of {by} within {limit}");
@@ -138,5 +138,5 @@ fn timed_out(
         ),
         None => "advance the rest of the way with a longer --timeout".into(),
     };
-    Refusal::new(ErrorCode::FailedPrecondition, message).hint(hint)
+    ApiError::new(ErrorCode::FailedPrecondition, message).hint(hint)
 }

@@ -9,8 +9,8 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::state::ApiState;
 use crate::versions;
 
@@ -36,7 +36,7 @@ pub(super) async fn list(
 ) -> Answer<Versions> {
     let (hub, name) = (api.hub(&hub)?.id, name.as_deref());
     if name == Some("") {
-        let refusal = Refusal::invalid("the name is empty").about("name");
+        let refusal = ApiError::invalid("the name is empty").about("name");
         return Err(refusal.hint("leave it out to count all orchestrations"));
     }
     let permit = api.budget().take().await?;

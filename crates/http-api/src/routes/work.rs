@@ -12,8 +12,8 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::{Answer, answer};
+use crate::api_error::ApiError;
 use crate::json::Query;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::state::ApiState;
 
@@ -76,7 +76,7 @@ pub(super) async fn load(
     let hub = api.hub(&hub)?;
     let kind = kind.map(render::kind_to_engine);
     let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
-    let version = version.map_err(|it| Refusal::invalid(it.to_string()).about("version"))?;
+    let version = version.map_err(|it| ApiError::invalid(it.to_string()).about("version"))?;
     let selected = WorkSelector {
         kind,
         name,
@@ -86,7 +86,7 @@ pub(super) async fn load(
     let partitions = api.partition_count();
     let load = longhaul_work_reports::load(&work, partitions, &selected, api.now());
     let load = load.ok_or_else(|| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::Unavailable,
             "some partitions are not responding, so the load is unknown",
         )

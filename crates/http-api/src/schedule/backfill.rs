@@ -12,7 +12,7 @@ use longhaul_work_reports::schedules::State;
 use super::lookup;
 use super::operations::{Change, rounded_up};
 use super::outcome::Prepared;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, Hub};
 
 /// Number of instances that are looked up concurrently.
@@ -27,7 +27,7 @@ pub(crate) async fn queue(
     hub: &Hub,
     name: &str,
     request: &BackfillRequest,
-) -> Result<Backfilled, Refusal> {
+) -> Result<Backfilled, ApiError> {
     let entity = lookup::target(api, hub, name).await?;
     let schedule = match entity.stored.as_ref().map(|it| &it.state) {
         Some(State::Cron(it)) => it,
@@ -37,7 +37,7 @@ pub(crate) async fn queue(
     api.router().require(Feature::ScheduleQueues)?;
     if schedule.paused {
         let message = format!("schedule {name} is paused, so it starts no runs");
-        return Err(Refusal::new(ErrorCode::FailedPrecondition, message).hint("resume it first"));
+        return Err(ApiError::new(ErrorCode::FailedPrecondition, message).hint("resume it first"));
     }
     let to = Second(request.to.unwrap_or(request.from).parts().0);
     let now = api.timestamp().into();
@@ -75,17 +75,17 @@ pub(crate) async fn queue(
             instance_ids,
             existing: backfill.covered.len() as u64,
         }),
-        ScheduleOutcome::Rejected => Err(Refusal::new(ErrorCode::FailedPrecondition, reason)),
+        ScheduleOutcome::Rejected => Err(ApiError::new(ErrorCode::FailedPrecondition, reason)),
         ScheduleOutcome::Queued => {
             let message = format!("the backfill is stored, but {reason}");
-            let refusal = Refusal::new(ErrorCode::Unavailable, message);
+            let refusal = ApiError::new(ErrorCode::Unavailable, message);
             Err(refusal.hint("repeat the request; no due time runs twice"))
         }
     }
 }
 
 /// Rejects due times that may have run although they have no instance.
-fn check_repeats_nothing(schedule: &Schedule, times: &[Second]) -> Result<(), Refusal> {
+fn check_repeats_nothing(schedule: &Schedule, times: &[Second]) -> Result<(), ApiError> {
     let doubtful = Vec::from_iter(times.iter().filter(|due| schedule.may_have_run(**due)));
     let which = match &doubtful[..] {
         [] => return Ok(()),
@@ -95,12 +95,12 @@ fn check_repeats_nothing(schedule: &Schedule, times: &[Second]) -> Result<(), Re
     let message = format!(
         "{which} may have run already, in an instance that was deleted, or before the schedule was created or changed"
     );
-    let refusal = Refusal::new(ErrorCode::FailedPrecondition, message).about("allowRepeats");
+    let refusal = ApiError::new(ErrorCode::FailedPrecondition, message).about("allowRepeats");
     Err(refusal.hint("choose another range, or send \"allowRepeats\": true"))
 }
 
-pub(super) fn needs_cron() -> Refusal {
+pub(super) fn needs_cron() -> ApiError {
     let message = "an interval schedule does not support backfills";
-    Refusal::new(ErrorCode::FailedPrecondition, message)
+    ApiError::new(ErrorCode::FailedPrecondition, message)
         .hint("start an extra run with `longhaul schedule run`, or create a cron schedule")
 }

@@ -9,8 +9,8 @@ use longhaul_work_reports::schedules::{Kind, Stored, duplicate_id};
 
 use super::lookup;
 use super::runs::{self, Extent};
+use crate::api_error::ApiError;
 use crate::cursor;
-use crate::refusal::Refusal;
 use crate::state::{ApiState, Hub};
 
 /// Number of schedules whose details are read concurrently.
@@ -30,7 +30,7 @@ pub(crate) async fn page(
     api: &ApiState,
     hub: &Hub,
     listing: Listing,
-) -> Result<Page<Schedule>, Refusal> {
+) -> Result<Page<Schedule>, ApiError> {
     let after = listing.cursor.as_deref().map(cursor::open).transpose()?;
     let after = after.as_deref().map(id_of);
     let _permit = api.budget().take().await?;
@@ -77,7 +77,7 @@ async fn item(
     hub: &Hub,
     stored: &Stored,
     extent: Option<Extent>,
-) -> Result<Schedule, Refusal> {
+) -> Result<Schedule, ApiError> {
     let mut schedule = lookup::describe(api, hub, stored, None).await?;
     if let Some(extent) = extent {
         schedule.runs = Some(runs::recent(api, hub.id, stored, extent).await?);

@@ -7,7 +7,7 @@ use longhaul_types::InstanceId;
 use longhaul_work_reports::schedules::{Check, Kind, Mailbox, Runs, Stored, duplicate_id};
 
 use super::queued::Queued;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, Hub};
 
 /// The entity for one kind of schedule and one ID. It may contain no schedule.
@@ -23,7 +23,7 @@ impl Entity {
         api: &ApiState,
         kind: Kind,
         key: InstanceKey,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, ApiError> {
         let client = api.router().client(&key);
         // In this order, a change that is applied in between is seen twice instead of not at all.
         let record = client.inspect(&key).await?.map(|it| it.record);
@@ -55,7 +55,7 @@ pub(crate) async fn entities(
     api: &ApiState,
     hub: &Hub,
     name: &str,
-) -> Result<Vec<Entity>, Refusal> {
+) -> Result<Vec<Entity>, ApiError> {
     let named = Kind::of_entity(name);
     let kinds = Kind::ALL.into_iter();
     let kinds = kinds.filter(|kind| named.is_none_or(|(only, _)| only == *kind));
@@ -65,13 +65,13 @@ pub(crate) async fn entities(
 }
 
 /// Returns the entity of the schedule that a request changes or runs.
-pub(crate) async fn target(api: &ApiState, hub: &Hub, name: &str) -> Result<Entity, Refusal> {
+pub(crate) async fn target(api: &ApiState, hub: &Hub, name: &str) -> Result<Entity, ApiError> {
     let entities = entities(api, hub, name).await?;
     let (mut lasting, others): (Vec<_>, Vec<_>) =
         entities.into_iter().partition(Entity::will_exist);
     if lasting.len() > 1 {
         let duplicate = duplicate_id(name, &hub.name);
-        let refusal = Refusal::new(ErrorCode::FailedPrecondition, duplicate.what);
+        let refusal = ApiError::new(ErrorCode::FailedPrecondition, duplicate.what);
         return Err(refusal.about("id").hint(duplicate.advice_parts));
     }
     let being_deleted = others.into_iter().find(|it| it.stored.is_some());
@@ -82,7 +82,7 @@ pub(crate) async fn target(api: &ApiState, hub: &Hub, name: &str) -> Result<Enti
 }
 
 /// Returns whether an instance is the run for a due time of an existing cron schedule.
-pub(crate) async fn is_scheduled_run(api: &ApiState, run: &InstanceKey) -> Result<bool, Refusal> {
+pub(crate) async fn is_scheduled_run(api: &ApiState, run: &InstanceKey) -> Result<bool, ApiError> {
     let Some(schedule) = longhaul_cron::schedule_of_due_run(run.id.as_str()) else {
         return Ok(false);
     };
@@ -92,15 +92,15 @@ pub(crate) async fn is_scheduled_run(api: &ApiState, run: &InstanceKey) -> Resul
 }
 
 /// Returns the rejection of a restart that would give a scheduled run a new ID.
-pub(crate) fn loses_due_time() -> Refusal {
+pub(crate) fn loses_due_time() -> ApiError {
     let message =
         "it is a run of a cron schedule, and would lose its due time with a new instance ID";
-    Refusal::new(ErrorCode::FailedPrecondition, message).hint("restart it under the same ID")
+    ApiError::new(ErrorCode::FailedPrecondition, message).hint("restart it under the same ID")
 }
 
-pub(crate) fn not_found(hub: &Hub, name: &str) -> Refusal {
+pub(crate) fn not_found(hub: &Hub, name: &str) -> ApiError {
     let message = format!("there is no schedule {name} in task hub {}", hub.name);
-    Refusal::not_found(message).about("id")
+    ApiError::not_found(message).about("id")
 }
 
 /// Returns a schedule with its problems, but without its runs. Reads the entity's record if it matters and is not given.
@@ -109,7 +109,7 @@ pub(crate) async fn describe(
     hub: &Hub,
     stored: &Stored,
     record: Option<&Recorded>,
-) -> Result<Schedule, Refusal> {
+) -> Result<Schedule, ApiError> {
     let check = Check {
         schedule: stored,
         hub: &hub.name,

@@ -6,7 +6,7 @@ use longhaul_work_reports::schedules::{Interval, LocalTime, Sdk};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 
 /// A change of a schedule.
@@ -65,7 +65,7 @@ impl<'a> Change<'a> {
         self,
         sdk: Sdk,
         present: Option<&Interval>,
-    ) -> Result<Operation, Refusal> {
+    ) -> Result<Operation, ApiError> {
         let [python, others] = match self {
             Self::Create(_) => ["create_schedule", "CreateSchedule"],
             Self::Update(_) => ["update_schedule", "UpdateSchedule"],
@@ -149,7 +149,7 @@ pub(crate) fn input_of_run(sdk: Sdk, stored: String) -> String {
     }
 }
 
-fn python_options(it: &ScheduleRequest, present: Option<&Interval>) -> Result<String, Refusal> {
+fn python_options(it: &ScheduleRequest, present: Option<&Interval>) -> Result<String, ApiError> {
     // Python compares the start with the end, and fails unless both or neither have an offset.
     let kept = match (it.start_at, it.end_at) {
         (Some(_), Some(_)) => None,
@@ -171,7 +171,7 @@ fn python_options(it: &ScheduleRequest, present: Option<&Interval>) -> Result<St
     }));
     if let Some(input) = &it.input_text {
         serde_json::from_str::<IgnoredAny>(input).map_err(|error| {
-            Refusal::invalid(format!("the input is not JSON: {error}")).about("inputText")
+            ApiError::invalid(format!("the input is not JSON: {error}")).about("inputText")
         })?;
         // As text, because parsing would round large numbers and sort keys.
         let comma = if text == "{}" { "" } else { "," };

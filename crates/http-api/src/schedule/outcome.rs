@@ -12,7 +12,7 @@ use longhaul_work_reports::schedules::{Kind, State, Stored, last_error};
 use super::lookup::{self, Entity};
 use super::operations::{Change, Operation, cron_changes};
 use super::workers;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::{ApiState, Hub, to_hub};
 
 /// The first and the longest pause between two looks at the entity.
@@ -34,7 +34,7 @@ impl Prepared<'_> {
         self,
         api: &ApiState,
         wait: Duration,
-    ) -> Result<ScheduleChange, Refusal> {
+    ) -> Result<ScheduleChange, ApiError> {
         let has_runner = self.entity.kind == Kind::Cron || {
             let work = api.work(Some(self.hub.id)).await?;
             work.streams.iter().any(workers::takes_operations)

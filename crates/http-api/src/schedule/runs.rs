@@ -11,7 +11,7 @@ use longhaul_http_types::{OrchestrationRow, Time};
 use longhaul_types::{HubId, InstanceId};
 use longhaul_work_reports::schedules::{State, Stored};
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::state::ApiState;
 use crate::{render, search};
 
@@ -32,7 +32,7 @@ pub(crate) async fn recent(
     hub: HubId,
     schedule: &Stored,
     extent: Extent,
-) -> Result<Vec<OrchestrationRow>, Refusal> {
+) -> Result<Vec<OrchestrationRow>, ApiError> {
     let count = match extent {
         Extent::Detailed => 50,
         Extent::Listed | Extent::Scheduled => 10,
@@ -65,7 +65,7 @@ async fn search_runs(
     hub: HubId,
     schedule: &str,
     created: Span,
-) -> Result<Vec<InstanceView>, Refusal> {
+) -> Result<Vec<InstanceView>, ApiError> {
     let prefix = format!("{schedule}-");
     let wanted = InstanceSearch {
         // The first digit of the year excludes most runs of a schedule whose ID begins with this one.

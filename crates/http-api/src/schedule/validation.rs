@@ -6,13 +6,13 @@ use longhaul_types::InstanceId;
 use longhaul_work_reports::schedules::{Interval, Kind, SCHEDULE_ID_CHARS_MAX, manual_run_id};
 
 use super::operations::cron_changes;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 
 /// Maximum length of an interval, in seconds: a hundred years. Much longer ones overflow the times of the SDKs.
 const INTERVAL_SECONDS_MAX: f64 = 100.0 * 365.0 * 86_400.0;
 
-impl From<Invalid> for Refusal {
+impl From<Invalid> for ApiError {
     fn from(invalid: Invalid) -> Self {
         Self::invalid(invalid.message)
             .about(invalid.field)
@@ -20,12 +20,12 @@ impl From<Invalid> for Refusal {
     }
 }
 
-fn refuse<T>(field: &str, message: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::invalid(message).about(field))
+fn refuse<T>(field: &str, message: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::invalid(message).about(field))
 }
 
 /// Checks the request for a new schedule. Returns its kind and its ID.
-pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &str), Refusal> {
+pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &str), ApiError> {
     let Some(id) = &request.id else {
         return refuse("id", "a new schedule needs id");
     };
@@ -70,17 +70,17 @@ pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &s
 }
 
 /// Checks the rules for an update that don't depend on the current settings.
-pub(crate) fn update(request: &ScheduleRequest, kind: Kind) -> Result<(), Refusal> {
+pub(crate) fn update(request: &ScheduleRequest, kind: Kind) -> Result<(), ApiError> {
     if request.id.is_some() {
         return refuse("id", "the ID of a schedule cannot be changed");
     }
     if *request == ScheduleRequest::default() {
-        return Err(Refusal::invalid("the request changes nothing"));
+        return Err(ApiError::invalid("the request changes nothing"));
     }
     common(request, kind)
 }
 
-fn common(request: &ScheduleRequest, kind: Kind) -> Result<(), Refusal> {
+fn common(request: &ScheduleRequest, kind: Kind) -> Result<(), ApiError> {
     let texts = [
         ("id", &request.id),
         ("orchestration", &request.orchestration),
@@ -164,7 +164,7 @@ fn common(request: &ScheduleRequest, kind: Kind) -> Result<(), Refusal> {
     match foreign.into_iter().find(|(_, is_given, ..)| *is_given) {
         Some((field, _, what, hint)) => {
             let message = format!("{name} schedule does not support {what}");
-            Err(Refusal::invalid(message).about(field).hint(hint))
+            Err(ApiError::invalid(message).about(field).hint(hint))
         }
         None => Ok(()),
     }
@@ -175,7 +175,7 @@ pub(crate) fn cron(
     request: &ScheduleRequest,
     present: &Settings,
     now: Time,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let is_set = |setting: &ScheduleSetting| match setting {
         ScheduleSetting::Input => request.input_text.is_some(),
         ScheduleSetting::Version => request.version.is_some(),
@@ -200,7 +200,7 @@ pub(crate) fn interval(
     request: &ScheduleRequest,
     present: Option<&Interval>,
     now: Time,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let range = 1.0..=INTERVAL_SECONDS_MAX;
     if request
         .interval_seconds
@@ -241,7 +241,7 @@ mod tests {
 
     use super::*;
 
-    fn create(base: &Value, changes: &Value) -> Result<Kind, Refusal> {
+    fn create(base: &Value, changes: &Value) -> Result<Kind, ApiError> {
         let mut request = json!({ "id": "nightly", "orchestration": "Report" });
         for (name, value) in [base, changes]
             .iter()

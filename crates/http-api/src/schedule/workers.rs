@@ -7,13 +7,13 @@ use longhaul_types::WorkKind;
 use longhaul_work_reports::schedules::Sdk;
 use longhaul_work_reports::streams::accepts;
 
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 
 /// The oldest SDK releases that are known to announce support for schedules. Older ones may support them silently.
 const ANNOUNCED_SINCE: [(&str, [u32; 2]); 2] = [("python/", [1, 13]), ("dotnet/", [1, 28])];
 
 /// Returns the SDK of a worker that supports schedules, or else the one that wrote the schedule's state.
-pub(crate) fn sdk(streams: &[WorkerStream], of_state: Option<Sdk>) -> Result<Sdk, Refusal> {
+pub(crate) fn sdk(streams: &[WorkerStream], of_state: Option<Sdk>) -> Result<Sdk, ApiError> {
     let sdks = |test: fn(&WorkerStream) -> bool| {
         let streams = streams
             .iter()
@@ -26,7 +26,7 @@ pub(crate) fn sdk(streams: &[WorkerStream], of_state: Option<Sdk>) -> Result<Sdk
         .or_else(|| sdks(may_support_schedules).next());
     sdk.ok_or_else(|| {
         let message = "no connected worker supports schedules with an interval";
-        Refusal::new(ErrorCode::FailedPrecondition, message).hint(
+        ApiError::new(ErrorCode::FailedPrecondition, message).hint(
             "start a worker with scheduled tasks enabled, or create a cron schedule, which works with any worker",
         )
     })

@@ -22,9 +22,9 @@ use prost::Message;
 
 use super::limits::holders::{KnownHolders, instances_in, wanted};
 use super::{Call, Facts, clock, explain, left_work, reason};
+use crate::api_error::ApiError;
 use crate::history;
 use crate::queues::{self, QueueFacts};
-use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::advice::Situation;
 use crate::state::{ApiState, Hub};
@@ -47,7 +47,7 @@ const HOLDERS_MAX: usize = 3;
 
 /// Explains why an instance or entity is waiting. If it waits for another one, the explanation follows them to the last
 /// cause.
-pub(crate) async fn instance(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
+pub(crate) async fn instance(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, ApiError> {
     let mut why = with_causes(api, hub, id.clone()).await?;
     super::rejected_workers::add(&mut why, api, &hub.name).await;
     let key = InstanceKey::new(hub.id, id);
@@ -71,7 +71,7 @@ pub(crate) async fn instance(api: &ApiState, hub: &Hub, id: InstanceId) -> Resul
     Ok(why)
 }
 
-async fn with_causes(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, Refusal> {
+async fn with_causes(api: &ApiState, hub: &Hub, id: InstanceId) -> Result<Why, ApiError> {
     let state_limit = Some(api.payload_limit(hub));
     let (mut why, name) = one(api, hub, id.clone(), state_limit).await?;
     let mut next = awaited(&why);
@@ -149,7 +149,7 @@ async fn one(
     hub: &Hub,
     id: InstanceId,
     state_limit: Option<u64>,
-) -> Result<(Why, Option<String>), Refusal> {
+) -> Result<(Why, Option<String>), ApiError> {
     let key = InstanceKey::new(hub.id, id);
     let inspected = api.router().client(&key).inspect(&key).await;
     let inspection = match inspected {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use longhaul_frontend::{ChangeRefused, Existing, Hubs, UnknownHub};
+use longhaul_frontend::{Existing, HubManagementError, Hubs, UnknownHub};
 use longhaul_types::{HubId, HubName};
 use tonic::codegen::BoxFuture;
 
@@ -23,12 +23,12 @@ impl Hubs for HubsOverRpc {
         found.ok_or_else(|| UnknownHub { name: name.clone() })
     }
 
-    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, ChangeRefused> {
+    fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, HubManagementError> {
         let registry = self.registry.clone();
         async move { registry.first_use(&name).await.map_err(refused) }.boxed()
     }
 
-    fn create(&self, name: HubName, existing: Existing) -> BoxFuture<(), ChangeRefused> {
+    fn create(&self, name: HubName, existing: Existing) -> BoxFuture<(), HubManagementError> {
         let registry = self.registry.clone();
         self.change(async move {
             match existing {
@@ -38,7 +38,7 @@ impl Hubs for HubsOverRpc {
         })
     }
 
-    fn delete(&self, name: HubName) -> BoxFuture<(), ChangeRefused> {
+    fn delete(&self, name: HubName) -> BoxFuture<(), HubManagementError> {
         let registry = self.registry.clone();
         self.change(async move { registry.delete(&name).await })
     }
@@ -49,9 +49,9 @@ impl HubsOverRpc {
     fn change(
         &self,
         change: impl Future<Output = Result<(), HubError>> + Send + 'static,
-    ) -> BoxFuture<(), ChangeRefused> {
+    ) -> BoxFuture<(), HubManagementError> {
         if !self.managed {
-            return Box::pin(std::future::ready(Err(ChangeRefused::NotAllowed {
+            return Box::pin(std::future::ready(Err(HubManagementError::NotAllowed {
                 list: "hubs.create",
                 switch: "hubs.manage_over_rpc",
             })));
@@ -65,10 +65,10 @@ impl HubsOverRpc {
     }
 }
 
-fn refused(error: HubError) -> ChangeRefused {
+fn refused(error: HubError) -> HubManagementError {
     match error {
-        HubError::Full { .. } => ChangeRefused::TooMany { max: HUBS_MAX },
-        HubError::QueuesFull => ChangeRefused::Unavailable(error.to_string()),
-        HubError::Unavailable(why) => ChangeRefused::Unavailable(why),
+        HubError::Full { .. } => HubManagementError::TooMany { max: HUBS_MAX },
+        HubError::QueuesFull => HubManagementError::Unavailable(error.to_string()),
+        HubError::Unavailable(why) => HubManagementError::Unavailable(why),
     }
 }

@@ -12,7 +12,7 @@ use longhaul_engine::{Command, FeatureLevel, Reply, Status};
 use longhaul_types::{ExecutionId, Feature, NeedsUpgrade, Timestamp};
 
 use crate::testing::{BYSTANDER, Cluster, create, done, key, partition_of};
-use crate::{Compensations, Hazard, RewindRefusal, Router};
+use crate::{Compensations, Hazard, RewindRejection, Router};
 
 const PARENT: &str = "parent";
 
@@ -88,7 +88,7 @@ impl<'a> Family<'a> {
         self.turn(&self.child.clone(), action_id, action).await;
     }
 
-    async fn command(&self, id: &str, options: RewindOptions) -> Result<Command, RewindRefusal> {
+    async fn command(&self, id: &str, options: RewindOptions) -> Result<Command, RewindRejection> {
         self.command_knowing(id, (options, Compensations::Possible))
             .await
     }
@@ -100,7 +100,7 @@ impl<'a> Family<'a> {
             .await
         {
             Ok(_) => None,
-            Err(RewindRefusal::Unsafe(hazard)) => Some(*hazard),
+            Err(RewindRejection::Unsafe(hazard)) => Some(*hazard),
             Err(other) => panic!("{other:?}"),
         }
     }
@@ -109,7 +109,7 @@ impl<'a> Family<'a> {
         &self,
         id: &str,
         options: (RewindOptions, Compensations),
-    ) -> Result<Command, RewindRefusal> {
+    ) -> Result<Command, RewindRejection> {
         let (key, execution) = (key(id), ExecutionId::new(format!("rewound {id}")));
         let checked = match options {
             (options, Compensations::Possible) => {
@@ -183,7 +183,7 @@ async fn dropping_only_the_kept_events_is_refused_until_the_upgrade_is_finished(
         drop_kept_events: true,
         ..RewindOptions::default()
     };
-    let refusal = RewindRefusal::NeedsUpgrade(NeedsUpgrade(Feature::AcknowledgedEvents));
+    let refusal = RewindRejection::NeedsUpgrade(NeedsUpgrade(Feature::AcknowledgedEvents));
     let parent = key(PARENT);
     let preview = router.preview_rewind(
         &parent,
@@ -217,13 +217,13 @@ async fn a_child_is_not_reopened_if_its_parent_has_its_result() {
     let refusal = family.command(&family.child, reopen()).await;
     assert!(matches!(
         refusal,
-        Err(RewindRefusal::ParentHasResult {
+        Err(RewindRejection::ParentHasResult {
             status: Status::Running,
             ..
         })
     ));
     family.turn(PARENT, 2, end(Status::Completed)).await;
-    let Err(RewindRefusal::ParentHasResult { step, .. }) =
+    let Err(RewindRejection::ParentHasResult { step, .. }) =
         family.command(&family.child, reopen()).await
     else {
         panic!("the parent has the result");
@@ -372,7 +372,7 @@ async fn a_child_that_may_have_undone_a_step_is_not_rewound_alone_or_with_its_pa
         ..FromStep::first("Ship")
     };
     let refusal = family.command(PARENT, from_the_call.into()).await;
-    assert!(matches!(refusal, Err(RewindRefusal::Unsafe(_))));
+    assert!(matches!(refusal, Err(RewindRejection::Unsafe(_))));
     // This starts the child over.
     assert!(
         family
@@ -402,7 +402,7 @@ async fn the_refusal_of_a_finished_parent_advises_a_rewind_of_its_child_that_is_
         from: Some(first_call("Ship")),
         ..reopen()
     };
-    let Err(RewindRefusal::Unsafe(hazard)) = family.command(PARENT, options).await else {
+    let Err(RewindRejection::Unsafe(hazard)) = family.command(PARENT, options).await else {
         panic!("the child may have undone a step");
     };
     assert!(

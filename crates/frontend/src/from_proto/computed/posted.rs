@@ -18,7 +18,7 @@ use prost::Message;
 use super::{encoded, execution};
 use crate::classic;
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{SENT_EVENT, SENT_VERSION};
 use crate::validation::rules::EVENT_KIND;
 
@@ -31,7 +31,7 @@ pub(crate) fn posted(
     event: Option<HistoryEvent>,
     now: Timestamp,
     limits: &Limits,
-) -> Result<(ClientMessage, Dialect), Refusal> {
+) -> Result<(ClientMessage, Dialect), RuleViolation> {
     let event = event.ok_or_else(|| SENT_EVENT.refuse(&EVENT_KIND, "none"))?;
     let target = instance.instance_id;
     let mut dialect = Dialect::Framework;
@@ -129,7 +129,7 @@ pub(crate) fn steering(
     event: &HistoryEvent,
     limits: &Limits,
     fresh: impl FnOnce() -> ExecutionId,
-) -> Result<Option<Command>, Refusal> {
+) -> Result<Option<Command>, RuleViolation> {
     let key = || key.clone();
     let reason = |text: &Option<String>| SENT_EVENT.payload(text.clone(), limits);
     Ok(Some(match &event.event_type {
@@ -183,7 +183,7 @@ fn caller(instance: String, execution_id: Option<String>) -> Caller {
     }
 }
 
-fn start(started: ExecutionStartedEvent, limits: &Limits) -> Result<Start, Refusal> {
+fn start(started: ExecutionStartedEvent, limits: &Limits) -> Result<Start, RuleViolation> {
     let is_awaited = !started.tags.contains_key(FIRE_AND_FORGET);
     let instance = started.orchestration_instance.unwrap_or_default();
     Ok(Start {

@@ -20,11 +20,14 @@ fn at(seconds: i64, nanos: i32) -> Option<prost_types::Timestamp> {
     Some(prost_types::Timestamp { seconds, nanos })
 }
 
-fn convert(request: CreateInstanceRequest) -> Result<CreateInstance, Refusal> {
+fn convert(request: CreateInstanceRequest) -> Result<CreateInstance, RuleViolation> {
     attempt(request, false)
 }
 
-fn attempt(request: CreateInstanceRequest, attempted: bool) -> Result<CreateInstance, Refusal> {
+fn attempt(
+    request: CreateInstanceRequest,
+    attempted: bool,
+) -> Result<CreateInstance, RuleViolation> {
     let mut last = 0;
     let limits = Limits::of_payload(16);
     create_instance(request, attempted, HubId(1), NOW, &limits, &mut || {

@@ -6,7 +6,7 @@ use longhaul_proto::sidecar::send_entity_message_action::EntityMessageType;
 use longhaul_types::InstanceId;
 
 use crate::limits::Limits;
-use crate::validation::Refusal;
+use crate::validation::RuleViolation;
 use crate::validation::fields::{
     CALL_AT, CALL_INPUT, CALL_NAME, ENTITY_MESSAGE, LOCK_SET, TURN_SIGNAL_AT, TURN_SIGNAL_INPUT,
     TURN_SIGNAL_NAME,
@@ -18,7 +18,7 @@ use crate::validation::rules::{ID_NOT_ENTITY, MESSAGE_UNKNOWN};
 pub(super) fn entity_message(
     message: SendEntityMessageAction,
     limits: &Limits,
-) -> Result<Action, Refusal> {
+) -> Result<Action, RuleViolation> {
     use EntityMessageType as Kind;
     Ok(match message.entity_message_type {
         Some(Kind::EntityOperationSignaled(signal)) => Action::EntityOperation(OperationRequest {
@@ -53,7 +53,7 @@ pub(super) fn entity_message(
 }
 
 /// Checks that a lock set only names entities. A lock of anything else would never be granted.
-fn entities(lock_set: Vec<String>) -> Result<Vec<String>, Refusal> {
+fn entities(lock_set: Vec<String>) -> Result<Vec<String>, RuleViolation> {
     match lock_set
         .iter()
         .find(|entity| InstanceId::parse_entity(entity).is_err())

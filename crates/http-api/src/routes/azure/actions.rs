@@ -18,10 +18,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Named, wire};
+use crate::api_error::ApiError;
 use crate::caller_trace::CallerTrace;
 use crate::json::Body;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::rewinds::{self, Wanted};
 use crate::state::{ApiState, Hub, to_hub};
@@ -45,7 +45,7 @@ pub(super) async fn create(
     Named(hub): Named,
     trace: CallerTrace,
     Body(create): Body<Create>,
-) -> Result<(StatusCode, [(HeaderName, String); 1], Json<Value>), Refusal> {
+) -> Result<(StatusCode, [(HeaderName, String); 1], Json<Value>), ApiError> {
     let request = CreateInstanceRequest {
         instance_id: create.instance_id,
         name: create.name,
@@ -64,7 +64,7 @@ pub(super) async fn create(
         .start_instance(to_hub(&hub.name, request)?)
         .await
         .map_err(|status| {
-            Refusal::of_start(
+            ApiError::of_start(
                 status,
                 "choose another ID, or restart or purge the instance",
             )
@@ -85,12 +85,12 @@ async fn apply(
     hub: &Hub,
     instance_id: String,
     event: JsonText,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let event = event.to_value(EVENT_VALUES_MAX);
     let event = event
         .ok_or_else(|| format!("it has more than {EVENT_VALUES_MAX} fields and elements"))
         .and_then(wire::event);
-    let event = event.map_err(|why| Refusal::invalid(format!("invalid history event: {why}")))?;
+    let event = event.map_err(|why| ApiError::invalid(format!("invalid history event: {why}")))?;
     let (hub, hub_id) = (&hub.name, hub.id);
     caller.need(
         match event.event_type {
@@ -121,7 +121,7 @@ async fn apply(
                 .raise_event(hub, instance_id, it.name, it.input)
                 .await
         }
-        _ => Err(Refusal::invalid("clients cannot send events of this type").hint(
+        _ => Err(ApiError::invalid("clients cannot send events of this type").hint(
             "send executionSuspended, executionResumed, executionTerminated, executionRewound or eventRaised",
         )),
     }
@@ -133,7 +133,7 @@ pub(super) async fn add_event(
     Named(hub): Named,
     Path(id): Path<String>,
     Body(event): Body<JsonText>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     apply(&api, &caller, &hub, id, event).await?;
     Ok(StatusCode::OK)
 }
@@ -149,7 +149,7 @@ pub(super) async fn add_events(
     caller: Permitted,
     Named(hub): Named,
     Body(Events { events }): Body<Events>,
-) -> Result<Json<Vec<String>>, Refusal> {
+) -> Result<Json<Vec<String>>, ApiError> {
     let mut failed = Vec::new();
     for (id, event) in events {
         match apply(&api, &caller, &hub, id.clone(), event).await {
@@ -174,7 +174,7 @@ pub(super) async fn force_terminate(
     State(api): State<ApiState>,
     Named(hub): Named,
     Body(request): Body<ForceTerminate>,
-) -> Result<Json<Vec<String>>, Refusal> {
+) -> Result<Json<Vec<String>>, ApiError> {
     let skip = SkipGracefulOrchestrationTerminationsRequest {
         instance_batch: Some(InstanceBatch {
             instance_ids: request.instance_ids,
@@ -203,7 +203,7 @@ pub(super) async fn restart(
     Path(instance_id): Path<String>,
     trace: CallerTrace,
     Body(how): Body<Restart>,
-) -> Result<String, Refusal> {
+) -> Result<String, ApiError> {
     let with_new_id = how.restart_with_new_instance_id;
     api.restart(&hub.name, instance_id, with_new_id, trace)
         .await
@@ -213,7 +213,7 @@ pub(super) async fn purge(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let purge = purge_instances_request::Request::InstanceId(id);
     remove(&api, &hub, purge, true).await
 }
@@ -222,7 +222,7 @@ pub(super) async fn purge_all(
     State(api): State<ApiState>,
     Named(hub): Named,
     Body(instance_ids): Body<Vec<String>>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let batch = InstanceBatch { instance_ids };
     let purge = purge_instances_request::Request::InstanceBatch(batch);
     remove(&api, &hub, purge, true).await
@@ -234,7 +234,7 @@ pub(super) async fn remove(
     hub: &Hub,
     request: purge_instances_request::Request,
     is_orchestration: bool,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let purge = PurgeInstancesRequest {
         request: Some(request),
         recursive: false,

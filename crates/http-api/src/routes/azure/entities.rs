@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::actions::remove;
 use super::{Between, Containing, Named, Pagination, contains, wire};
+use crate::api_error::ApiError;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::render;
 use crate::state::{ApiState, Hub};
 
@@ -40,7 +40,7 @@ pub(super) async fn query(
     State(api): State<ApiState>,
     Named(hub): Named,
     Body(query): Body<Query>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     let pagination = query.pagination.unwrap_or_default().checked()?;
     let filter = query.filter.unwrap_or_default();
     let begin = filter.name_starts_with.as_ref();
@@ -137,18 +137,18 @@ fn entity(view: &EntityView) -> Value {
     }))
 }
 
-async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<EntityView, Refusal> {
-    let id = InstanceId::parse_entity(id).map_err(|it| Refusal::invalid(it.to_string()))?;
+async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<EntityView, ApiError> {
+    let id = InstanceId::parse_entity(id).map_err(|it| ApiError::invalid(it.to_string()))?;
     let key = InstanceKey::new(hub.id, id);
     let view = api.router().client(&key).entity(&key, true).await?;
-    view.ok_or_else(|| Refusal::not_found(format!("there is no entity {}", key.id)))
+    view.ok_or_else(|| ApiError::not_found(format!("there is no entity {}", key.id)))
 }
 
 pub(super) async fn get(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     Ok(Json(entity(&read(&api, &hub, &id).await?)))
 }
 
@@ -156,7 +156,7 @@ pub(super) async fn state(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<String, Refusal> {
+) -> Result<String, ApiError> {
     let state = read(&api, &hub, &id).await?.state.unwrap_or_default();
     Ok(String::from_utf8_lossy(&state).into_owned())
 }
@@ -165,7 +165,7 @@ pub(super) async fn delete(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let purge = purge_instances_request::Request::InstanceId(id);
     remove(&api, &hub, purge, false).await
 }
@@ -174,7 +174,7 @@ pub(super) async fn delete_all(
     State(api): State<ApiState>,
     Named(hub): Named,
     Body(instance_ids): Body<Vec<String>>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let batch = InstanceBatch { instance_ids };
     let purge = purge_instances_request::Request::InstanceBatch(batch);
     remove(&api, &hub, purge, false).await

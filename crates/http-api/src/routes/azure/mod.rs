@@ -21,8 +21,8 @@ use axum::{Json, Router};
 use longhaul_http_types::ErrorCode;
 use serde_json::{Value, json};
 
+use crate::api_error::ApiError;
 use crate::permissions::Permitted;
-use crate::refusal::Refusal;
 use crate::state::{ApiState, Hub};
 
 /// Returns the routes, to be nested below `/v1/taskhubs` and `/api/v1/taskhubs`.
@@ -91,12 +91,12 @@ fn instance_to_read(id: &'static str) -> MethodRouter<ApiState> {
 pub(super) struct Named(Hub);
 
 impl FromRequestParts<ApiState> for Named {
-    type Rejection = Refusal;
+    type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, state: &ApiState) -> Result<Self, Refusal> {
+    async fn from_request_parts(parts: &mut Parts, state: &ApiState) -> Result<Self, ApiError> {
         let named = parts.headers.get("x-taskhub");
         let name = named.map_or(Ok("default"), |name| name.to_str());
-        let name = name.map_err(|_| Refusal::invalid("the header x-taskhub is not valid text"))?;
+        let name = name.map_err(|_| ApiError::invalid("the header x-taskhub is not valid text"))?;
         state.hub(name).map(Self)
     }
 }
@@ -106,9 +106,9 @@ impl FromRequestParts<ApiState> for Named {
 async fn ping(
     caller: Permitted,
     headers: axum::http::HeaderMap,
-    named: Result<Named, Refusal>,
+    named: Result<Named, ApiError>,
     State(api): State<ApiState>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ApiError> {
     let name = headers.get("x-taskhub").and_then(|name| name.to_str().ok());
     let need_not_exist = api.hubs().is_dynamic() || !caller.sees(name.unwrap_or("default"));
     match named {
@@ -119,7 +119,7 @@ async fn ping(
     }
 }
 
-async fn workers(State(api): State<ApiState>, Named(hub): Named) -> Result<Json<Value>, Refusal> {
+async fn workers(State(api): State<ApiState>, Named(hub): Named) -> Result<Json<Value>, ApiError> {
     let work = api.work(Some(hub.id)).await?;
     let workers = work.streams.iter().map(|stream| {
         let of = |slots: &[u32], kind: usize| slots.get(kind).copied().unwrap_or(0);
@@ -162,9 +162,9 @@ impl Pagination {
     ///
     /// # Errors
     /// `invalid_argument`, if the offset exceeds [`OFFSET_MAX`].
-    fn checked(self) -> Result<Self, Refusal> {
+    fn checked(self) -> Result<Self, ApiError> {
         if self.start_index > OFFSET_MAX {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 ErrorCode::InvalidArgument,
                 format!("startIndex must be at most {OFFSET_MAX}"),
             )

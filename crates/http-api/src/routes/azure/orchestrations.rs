@@ -12,9 +12,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Between, Containing, Named, Pagination, contains, wire};
+use crate::api_error::ApiError;
 use crate::history;
 use crate::json::Body;
-use crate::refusal::Refusal;
 use crate::routes::instance;
 use crate::search::search;
 use crate::state::{ApiState, Hub};
@@ -63,7 +63,7 @@ pub(super) async fn query(
     State(api): State<ApiState>,
     Named(hub): Named,
     Body(query): Body<Query>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     let pagination = query.pagination.unwrap_or_default().checked()?;
     let filter = query.filter.unwrap_or_default();
     let direction = match query.sort.first() {
@@ -106,7 +106,7 @@ async fn find(
     filter: &Filter,
     direction: Direction,
     limit: usize,
-) -> Result<(Vec<InstanceView>, bool), Refusal> {
+) -> Result<(Vec<InstanceView>, bool), ApiError> {
     let _permit = api.budget().take().await?;
     let wanted = filter.wanted(hub)?;
     let (mut found, mut next) = (Vec::new(), None);
@@ -144,11 +144,11 @@ impl Filter {
             && self.orchestration_status.is_none()
     }
 
-    fn wanted(&self, hub: &Hub) -> Result<InstanceSearch, Refusal> {
+    fn wanted(&self, hub: &Hub) -> Result<InstanceSearch, ApiError> {
         let named = self.orchestration_status.iter().flat_map(|it| &it.status);
         let statuses: Option<StatusSet> = named.map(|name| wire::status_named(name)).collect();
         let statuses = statuses.ok_or_else(|| {
-            Refusal::invalid("there is no such status").about("filter.orchestrationStatus")
+            ApiError::invalid("there is no such status").about("filter.orchestrationStatus")
         })?;
         Ok(InstanceSearch {
             statuses: match statuses {
@@ -178,8 +178,8 @@ impl Filter {
     }
 }
 
-pub(super) async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<InstanceView, Refusal> {
-    let id = InstanceId::parse(id).map_err(|invalid| Refusal::invalid(invalid.to_string()))?;
+pub(super) async fn read(api: &ApiState, hub: &Hub, id: &str) -> Result<InstanceView, ApiError> {
+    let id = InstanceId::parse(id).map_err(|invalid| ApiError::invalid(invalid.to_string()))?;
     instance::view(api, hub, &InstanceKey::new(hub.id, id)).await
 }
 
@@ -187,7 +187,7 @@ pub(super) async fn metadata(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     let view = read(&api, &hub, &id).await?;
     Ok(Json(wire::instance(&view)))
 }
@@ -196,7 +196,7 @@ pub(super) async fn payloads(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path(id): Path<String>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     let view = read(&api, &hub, &id).await?;
     Ok(Json(wire::payloads(&view)))
 }
@@ -205,13 +205,13 @@ pub(super) async fn history(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path((id, execution)): Path<(String, String)>,
-) -> Result<Json<Value>, Refusal> {
+) -> Result<Json<Value>, ApiError> {
     let view = read(&api, &hub, &id).await?;
     let _permit = api.budget().take().await?;
     let history = api.router().client(&view.key).history(&view.key).await?;
     let history = history.filter(|history| history.execution.as_str() == execution);
     let history = history.ok_or_else(|| {
-        Refusal::not_found(format!("{id} has no history of execution {execution}"))
+        ApiError::not_found(format!("{id} has no history of execution {execution}"))
             .hint("only that of the current execution is kept")
     })?;
     let events = history::encoded(history.runs);

@@ -3,13 +3,13 @@
 use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
 use longhaul_http_types::{ErrorCode, Phrase, phrase};
-use longhaul_routing::{Compensations, RewindRefusal};
+use longhaul_routing::{Compensations, RewindRejection};
 use longhaul_types::{InstanceId, excerpt};
 
 use super::advice::Situation;
 use super::words;
 use crate::allowed_actions;
-use crate::refusal::Refusal;
+use crate::api_error::ApiError;
 use crate::render;
 use crate::state::ApiState;
 
@@ -22,11 +22,11 @@ pub(super) async fn explain(
     api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     options: &RewindOptions,
-    mut refusal: RewindRefusal,
-) -> Refusal {
+    mut refusal: RewindRejection,
+) -> ApiError {
     // The rewind of the parent is refused as well if its own parent has its result.
     for _ in 0..ANCESTORS_MAX {
-        let RewindRefusal::ParentHasResult { parent, .. } = &refusal else {
+        let RewindRejection::ParentHasResult { parent, .. } = &refusal else {
             break;
         };
         let parent = InstanceKey::new(key.hub, parent.clone());
@@ -39,19 +39,19 @@ pub(super) async fn explain(
             .preview_rewind(&parent, (&reopen, Compensations::Possible), api.timestamp())
             .await
         {
-            Ok(Err(above @ RewindRefusal::ParentHasResult { .. })) => refusal = above,
+            Ok(Err(above @ RewindRejection::ParentHasResult { .. })) => refusal = above,
             _ => break,
         }
     }
     let mut steps = Vec::new();
     // Without the steps, the hint is only less precise, so an error is ignored.
-    if let RewindRefusal::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
+    if let RewindRejection::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
         && let Ok(Some((_, subject))) = api.router().rewind_subject(key).await
     {
         steps = rewind::steps(&subject.events);
     }
     let mut advice = None;
-    if let RewindRefusal::Unsafe(_) = refusal
+    if let RewindRejection::Unsafe(_) = refusal
         && let Ok(situation) = Situation::read(api.router(), key).await
     {
         advice = situation.advice(hub, &key.id);
@@ -68,9 +68,9 @@ pub(super) async fn explain_for_plan(
     api: &ApiState,
     instance: (&str, &InstanceKey),
     options: &RewindOptions,
-    refusal: RewindRefusal,
-) -> Refusal {
-    let is_unknown = matches!(refusal, RewindRefusal::Obstacle(Obstacle::NoSuchStep));
+    refusal: RewindRejection,
+) -> ApiError {
+    let is_unknown = matches!(refusal, RewindRejection::Obstacle(Obstacle::NoSuchStep));
     let refusal = explain(api, instance, options, refusal).await;
     match is_unknown {
         true => refusal.with_code(ErrorCode::InvalidArgument).about("from"),
@@ -81,11 +81,11 @@ pub(super) async fn explain_for_plan(
 pub(super) fn describe(
     (hub, id): (&str, &InstanceId),
     options: &RewindOptions,
-    refusal: RewindRefusal,
+    refusal: RewindRejection,
     steps: &[Step],
-) -> Refusal {
+) -> ApiError {
     let refuse = |why: &str| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::FailedPrecondition,
             format!("cannot rewind instance {:?}: {why}", id.as_str()),
         )
@@ -98,13 +98,13 @@ pub(super) fn describe(
         in_hub
     );
     let obstacle = match refusal {
-        RewindRefusal::Obstacle(obstacle) => obstacle,
-        RewindRefusal::NotFound => {
-            return Refusal::not_found(format!("instance {:?} does not exist", id.as_str()));
+        RewindRejection::Obstacle(obstacle) => obstacle,
+        RewindRejection::NotFound => {
+            return ApiError::not_found(format!("instance {:?} does not exist", id.as_str()));
         }
-        RewindRefusal::NeedsUpgrade(refusal) => return refusal.into(),
-        RewindRefusal::Unsafe(hazard) => return refuse(&hazard.to_string()),
-        RewindRefusal::ParentHasResult {
+        RewindRejection::NeedsUpgrade(refusal) => return refusal.into(),
+        RewindRejection::Unsafe(hazard) => return refuse(&hazard.to_string()),
+        RewindRejection::ParentHasResult {
             parent,
             status,
             step,
@@ -150,7 +150,7 @@ pub(super) fn describe(
             let message = format!(
                 "instance '{id}' has not called an activity or sub-orchestration named '{name}'"
             );
-            let refusal = Refusal::new(ErrorCode::FailedPrecondition, message);
+            let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
             match steps.is_empty() {
                 true => refusal,
                 false => refusal.hint(phrase!("its steps are {steps}", steps = list(steps))),

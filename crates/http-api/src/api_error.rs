@@ -12,12 +12,12 @@ use tonic::{Code, Status};
 
 /// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Refusal(Box<Error>);
+pub(crate) struct ApiError(Box<Error>);
 
 /// Value of the header `retry-after` for errors that allow a retry.
 const RETRY_SECONDS: u16 = 1;
 
-impl Refusal {
+impl ApiError {
     /// Creates a refusal. A long message is shortened, because those of libraries quote whole values.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self(Box::new(Error {
@@ -97,7 +97,7 @@ fn status(code: ErrorCode) -> StatusCode {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let code = self.0.code;
         let body = ErrorBody { error: *self.0 };
@@ -118,7 +118,7 @@ impl IntoResponse for Refusal {
     }
 }
 
-impl Refusal {
+impl ApiError {
     /// Converts the error of a start. If the ID is taken, `hint` replaces the advice, which is meant for SDKs.
     pub(crate) fn of_start(status: Status, hint: &'static str) -> Self {
         match (status.code(), status.message().rsplit_once(": ")) {
@@ -130,7 +130,7 @@ impl Refusal {
     }
 }
 
-impl From<Status> for Refusal {
+impl From<Status> for ApiError {
     fn from(status: Status) -> Self {
         let code = match status.code() {
             Code::InvalidArgument | Code::OutOfRange => ErrorCode::InvalidArgument,
@@ -148,7 +148,7 @@ impl From<Status> for Refusal {
     }
 }
 
-impl From<ReadError> for Refusal {
+impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Unavailable(why) => Self::new(ErrorCode::Unavailable, why)
@@ -167,7 +167,7 @@ impl From<ReadError> for Refusal {
     }
 }
 
-impl From<ProposeError> for Refusal {
+impl From<ProposeError> for ApiError {
     fn from(error: ProposeError) -> Self {
         let code = match error {
             ProposeError::NotApplied(_) | ProposeError::Overloaded | ProposeError::Unknown(_) => {
@@ -182,13 +182,13 @@ impl From<ProposeError> for Refusal {
     }
 }
 
-impl From<NeedsUpgrade> for Refusal {
+impl From<NeedsUpgrade> for ApiError {
     fn from(error: NeedsUpgrade) -> Self {
         Self::new(ErrorCode::FailedPrecondition, error.to_string())
     }
 }
 
-impl From<JsonRejection> for Refusal {
+impl From<JsonRejection> for ApiError {
     fn from(rejection: JsonRejection) -> Self {
         match rejection {
             JsonRejection::MissingJsonContentType(_) => Self::not_json(),
@@ -197,7 +197,7 @@ impl From<JsonRejection> for Refusal {
     }
 }
 
-impl From<QueryRejection> for Refusal {
+impl From<QueryRejection> for ApiError {
     fn from(rejection: QueryRejection) -> Self {
         Self::invalid(rejection.body_text())
     }
@@ -219,7 +219,7 @@ mod tests {
             (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
             (Code::Internal, StatusCode::INTERNAL_SERVER_ERROR),
         ] {
-            let refusal = Refusal::from(Status::new(code, "why"));
+            let refusal = ApiError::from(Status::new(code, "why"));
             assert_eq!(refusal.message(), "why");
             let response = refusal.into_response();
             assert_eq!(response.status(), expected, "{code}");
