@@ -45,11 +45,11 @@ pub struct Session<'a> {
     /// Whether the cursor is in a line with a progress bar, which must be cleared before the next output.
     drawn: bool,
     /// Reads a line from the user; `None` if standard input or standard error is no terminal.
-    pub(crate) answers: Option<Answers>,
+    pub(crate) answers: Option<ReadLine>,
 }
 
 /// Reads one line and blocks until there is one.
-pub(crate) type Answers = fn() -> io::Result<String>;
+pub(crate) type ReadLine = fn() -> io::Result<String>;
 
 /// A result as a table and as JSON, from which all output formats are made.
 pub(crate) struct Shown {
@@ -78,7 +78,7 @@ impl Session<'_> {
             draws: io::stderr().is_terminal(),
             drawn: false,
             answers: (io::stdin().is_terminal() && io::stderr().is_terminal())
-                .then_some(typed_line as Answers),
+                .then_some(typed_line as ReadLine),
         }
     }
 
@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_user_is_asked_and_a_script_fails() {
-        let cases: [(Option<Answers>, _, _); 3] = [
+        let cases: [(Option<ReadLine>, _, _); 3] = [
             (None, false, ""),
             (Some(|| Ok("Y\n".to_owned())), true, "odd. Continue? [y/N] "),
             (Some(|| Ok("\n".to_owned())), false, "odd. Continue? [y/N] "),

@@ -76,7 +76,7 @@ where
 {
     type Response = Response<T>;
     type Error = Infallible;
-    type Future = AdmittedAnswer<S::Future>;
+    type Future = AdmittedFuture<S::Future>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.service.poll_ready(cx)
@@ -95,7 +95,7 @@ where
             progress: Progress::Head([0; HEAD_BYTES], 0),
             waiting: None,
         });
-        AdmittedAnswer {
+        AdmittedFuture {
             answer: self.service.call(request),
             _permit: permit,
         }
@@ -106,12 +106,12 @@ where
 type Held = Arc<Mutex<Option<Permit>>>;
 
 /// The pending response. The message's memory is released when this is dropped.
-pub struct AdmittedAnswer<F> {
+pub struct AdmittedFuture<F> {
     answer: F,
     _permit: Held,
 }
 
-impl<F: Future + Unpin> Future for AdmittedAnswer<F> {
+impl<F: Future + Unpin> Future for AdmittedFuture<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {

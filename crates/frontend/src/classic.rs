@@ -31,7 +31,7 @@ use crate::validation::rules::CLASSIC_MESSAGE;
 const LOCKED: &str = "Lock Acquisition Completed";
 
 #[derive(Serialize, Deserialize)]
-struct Answered {
+struct EntityResponse {
     result: Option<String>,
     #[serde(rename = "exceptionType", skip_serializing_if = "Option::is_none")]
     exception_type: Option<String>,
@@ -101,7 +101,7 @@ pub(crate) fn answer(event: &Bytes) -> Bytes {
     let Ok(decoded) = HistoryEvent::decode(event.clone()) else {
         return event.clone();
     };
-    let done = |result| Answered {
+    let done = |result| EntityResponse {
         result,
         exception_type: None,
         failure_details: None,
@@ -115,7 +115,7 @@ pub(crate) fn answer(event: &Bytes) -> Bytes {
         }
         Some(EventType::EntityOperationFailed(failed)) => {
             let details = failed.failure_details.unwrap_or_default();
-            let answered = Answered {
+            let answered = EntityResponse {
                 // Durable Functions in the process of the host send and expect the serialized exception here.
                 result: Some(details.error_message.clone()),
                 exception_type: Some(details.error_type.clone()),
@@ -148,7 +148,7 @@ pub(crate) fn plain_answer(event: &Bytes) -> Option<Bytes> {
     else {
         return None;
     };
-    let answered: Answered = serde_json::from_str(&input?).ok()?;
+    let answered: EntityResponse = serde_json::from_str(&input?).ok()?;
     let failure = match (answered.failure_details, answered.exception_type) {
         (Some(failure), _) => Some(details(failure)),
         (None, Some(error_type)) => Some(TaskFailureDetails {

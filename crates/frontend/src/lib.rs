@@ -45,7 +45,7 @@ mod work_item;
 mod work_item_stream;
 mod work_source;
 
-pub use admission::{Admitted, AdmittedAnswer, Message};
+pub use admission::{Admitted, AdmittedFuture, Message};
 pub use config::{Config, ConfigError};
 pub use contract::{Contract, SERVICES};
 pub use history_chunks::HistoryChunks;
@@ -57,7 +57,7 @@ pub use task_hub_service::{
     CommitInterceptor, CompletionContext, Dependencies, Server, TaskHubService, service,
     service_with,
 };
-pub use transport_errors::{Answer, MapTransportErrors};
+pub use transport_errors::{MapTransportErrors, ResponseFuture};
 pub use unserved::unserved;
 pub use work_item::RemoteEncoder;
 pub use work_item_stream::WorkItemStream;

@@ -42,16 +42,16 @@ where
 {
     type Response = Response<T>;
     type Error = Infallible;
-    type Future = Answer<T>;
+    type Future = ResponseFuture<T>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.0.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<B>) -> Answer<T> {
+    fn call(&mut self, request: Request<B>) -> ResponseFuture<T> {
         match refused(request.method(), request.headers()) {
-            Some(status) => Answer::NoCall(status),
-            None => Answer::OfCall(self.0.call(request)),
+            Some(status) => ResponseFuture::NoCall(status),
+            None => ResponseFuture::OfCall(self.0.call(request)),
         }
     }
 }
@@ -72,14 +72,14 @@ fn refused(method: &Method, headers: &HeaderMap) -> Option<StatusCode> {
 }
 
 /// The pending response to a request.
-pub enum Answer<T> {
+pub enum ResponseFuture<T> {
     /// The response of the gRPC service.
     OfCall(BoxFuture<Response<T>, Infallible>),
     /// The request is not a gRPC call, and gets this HTTP status.
     NoCall(StatusCode),
 }
 
-impl<T: Default> Future for Answer<T> {
+impl<T: Default> Future for ResponseFuture<T> {
     type Output = Result<Response<T>, Infallible>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {

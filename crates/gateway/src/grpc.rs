@@ -16,6 +16,6 @@ mod services;
 mod tests;
 
 pub use connections::{CallService, GrpcServer, Link, Peer, Serving};
-pub use graceful_end::{EndLongCalls, EndableAnswer, EndedBy, Ending, Endings, OnEnd, Parts};
+pub use graceful_end::{EndLongCalls, EndableFuture, EndedBy, Ending, Endings, OnEnd, Parts};
 pub use liveness::{OnResponsiveness, Responsiveness};
-pub use services::{Answer, Services, side_routes};
+pub use services::{ResponseFuture, Services, side_routes};

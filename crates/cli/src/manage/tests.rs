@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use self::server::FakeApi;
 use super::*;
 use crate::golden;
-use crate::session::Answers;
+use crate::session::ReadLine;
 
 /// The commands of this module, as a command line.
 #[derive(Debug, Parser)]
@@ -95,7 +95,7 @@ async fn typed(api: &FakeApi, words: &[&str]) -> Ended {
 }
 
 /// Runs a command line. `answers` replaces a user at a terminal, if there is one.
-async fn answered(api: &FakeApi, words: &[&str], answers: Option<Answers>) -> Ended {
+async fn answered(api: &FakeApi, words: &[&str], answers: Option<ReadLine>) -> Ended {
     run_in(api, words, |session| session.answers = answers).await
 }
 

@@ -35,7 +35,7 @@ use self::session::SessionStream;
 use crate::history_chunks::HistoryChunks;
 use crate::rpc::Rpc;
 use crate::task_hub_service::{
-    Answered, TaskHubService, clean_entity_storage, get_entity, get_instance, get_work_items,
+    RpcResult, TaskHubService, clean_entity_storage, get_entity, get_instance, get_work_items,
     purge_instances, query_entities, query_instances, restart_instance, skip_graceful,
     start_instance, stream_instance_history,
 };
@@ -54,17 +54,17 @@ impl backend_service_server::BackendService for BackendService {
     async fn create_instance(
         &self,
         request: Request<CreateInstanceRequest>,
-    ) -> Answered<CreateInstanceResponse> {
+    ) -> RpcResult<CreateInstanceResponse> {
         let call = start_instance::call(&self.0, request);
         self.0.answer(Rpc::CreateInstance, call).await
     }
 
-    async fn add_event(&self, request: Request<AddEventRequest>) -> Answered<AddEventResponse> {
+    async fn add_event(&self, request: Request<AddEventRequest>) -> RpcResult<AddEventResponse> {
         let call = add_event::one(&self.0, request);
         self.0.answer(Rpc::AddEvent, call).await
     }
 
-    async fn add_events(&self, request: Request<AddEventsRequest>) -> Answered<AddEventsResponse> {
+    async fn add_events(&self, request: Request<AddEventsRequest>) -> RpcResult<AddEventsResponse> {
         let call = add_event::many(&self.0, request);
         self.0.answer(Rpc::AddEvents, call).await
     }
@@ -72,7 +72,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn get_instance(
         &self,
         request: Request<GetInstanceRequest>,
-    ) -> Answered<GetInstanceResponse> {
+    ) -> RpcResult<GetInstanceResponse> {
         let call = get_instance::call(&self.0, request);
         self.0.answer(Rpc::GetInstance, call).await
     }
@@ -80,7 +80,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn wait_for_instance(
         &self,
         request: Request<WaitForInstanceRequest>,
-    ) -> Answered<WaitForInstanceResponse> {
+    ) -> RpcResult<WaitForInstanceResponse> {
         let call = wait_for_instance::call(&self.0, request);
         self.0.answer(Rpc::WaitForInstance, call).await
     }
@@ -88,7 +88,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn query_instances(
         &self,
         request: Request<QueryInstancesRequest>,
-    ) -> Answered<QueryInstancesResponse> {
+    ) -> RpcResult<QueryInstancesResponse> {
         let call = query_instances::call(&self.0, request);
         self.0.answer(Rpc::QueryInstances, call).await
     }
@@ -96,7 +96,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn purge_instances(
         &self,
         request: Request<PurgeInstancesRequest>,
-    ) -> Answered<PurgeInstancesResponse> {
+    ) -> RpcResult<PurgeInstancesResponse> {
         let call = purge_instances::call(&self.0, request);
         self.0.answer(Rpc::PurgeInstances, call).await
     }
@@ -104,7 +104,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn restart_instance(
         &self,
         request: Request<RestartInstanceRequest>,
-    ) -> Answered<RestartInstanceResponse> {
+    ) -> RpcResult<RestartInstanceResponse> {
         let call = restart_instance::call(&self.0, request);
         self.0.answer(Rpc::RestartInstance, call).await
     }
@@ -112,14 +112,14 @@ impl backend_service_server::BackendService for BackendService {
     async fn skip_graceful_orchestration_terminations(
         &self,
         request: Request<SkipGracefulOrchestrationTerminationsRequest>,
-    ) -> Answered<SkipGracefulOrchestrationTerminationsResponse> {
+    ) -> RpcResult<SkipGracefulOrchestrationTerminationsResponse> {
         let call = skip_graceful::call(&self.0, request);
         self.0
             .answer(Rpc::SkipGracefulOrchestrationTerminations, call)
             .await
     }
 
-    async fn get_entity(&self, request: Request<GetEntityRequest>) -> Answered<GetEntityResponse> {
+    async fn get_entity(&self, request: Request<GetEntityRequest>) -> RpcResult<GetEntityResponse> {
         let call = get_entity::call(&self.0, request);
         self.0.answer(Rpc::GetEntity, call).await
     }
@@ -127,7 +127,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn query_entities(
         &self,
         request: Request<QueryEntitiesRequest>,
-    ) -> Answered<QueryEntitiesResponse> {
+    ) -> RpcResult<QueryEntitiesResponse> {
         let call = query_entities::call(&self.0, request);
         self.0.answer(Rpc::QueryEntities, call).await
     }
@@ -135,7 +135,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn clean_entity_storage(
         &self,
         request: Request<CleanEntityStorageRequest>,
-    ) -> Answered<CleanEntityStorageResponse> {
+    ) -> RpcResult<CleanEntityStorageResponse> {
         let call = clean_entity_storage::call(&self.0, &request);
         self.0.answer(Rpc::CleanEntityStorage, call).await
     }
@@ -143,7 +143,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn get_work_items(
         &self,
         request: Request<GetWorkItemsRequest>,
-    ) -> Answered<Self::GetWorkItemsStream> {
+    ) -> RpcResult<Self::GetWorkItemsStream> {
         let call = async {
             let mut asked = get_work_items::asked(&self.0, request).await?;
             asked.spec.capabilities.computes_turns = true;
@@ -155,7 +155,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn stream_instance_history(
         &self,
         request: Request<StreamInstanceHistoryRequest>,
-    ) -> Answered<Self::StreamInstanceHistoryStream> {
+    ) -> RpcResult<Self::StreamInstanceHistoryStream> {
         let call = stream_instance_history::whole(&self.0, request);
         self.0.answer(Rpc::StreamInstanceHistory, call).await
     }
@@ -163,7 +163,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn get_orchestration_runtime_state(
         &self,
         request: Request<GetOrchestrationRuntimeStateRequest>,
-    ) -> Answered<EncodedHistoryChunk> {
+    ) -> RpcResult<EncodedHistoryChunk> {
         let call = runtime_state::call(&self.0, request);
         self.0.answer(Rpc::GetOrchestrationRuntimeState, call).await
     }
@@ -171,7 +171,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn complete_activity_work_item(
         &self,
         request: Request<CompleteActivityWorkItemRequest>,
-    ) -> Answered<CompleteActivityWorkItemResponse> {
+    ) -> RpcResult<CompleteActivityWorkItemResponse> {
         let call = complete_activity::call(&self.0, request);
         self.0.answer(Rpc::CompleteActivityWorkItem, call).await
     }
@@ -179,7 +179,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn complete_orchestration_work_item(
         &self,
         request: Request<CompletedTurn>,
-    ) -> Answered<CompleteOrchestrationWorkItemResponse> {
+    ) -> RpcResult<CompleteOrchestrationWorkItemResponse> {
         let call = async {
             complete_work_item::turn(&self.0, request, Keep::No).await?;
             Ok(CompleteOrchestrationWorkItemResponse {})
@@ -192,7 +192,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn complete_orchestration_work_item_with_extended_session(
         &self,
         request: Request<CompletedTurn>,
-    ) -> Answered<SessionStream> {
+    ) -> RpcResult<SessionStream> {
         let call = async {
             let kept = complete_work_item::turn(&self.0, request, Keep::Yes).await?;
             Ok(session::of_turns(&self.0, kept))
@@ -205,7 +205,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn abandon_activity_work_item(
         &self,
         request: Request<AbandonActivityWorkItemRequest>,
-    ) -> Answered<AbandonActivityWorkItemResponse> {
+    ) -> RpcResult<AbandonActivityWorkItemResponse> {
         let call = async {
             let token = request.map(|it| it.completion_token);
             release::abandon(&self.0, WorkKind::Activity, token).await?;
@@ -217,7 +217,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn abandon_orchestration_work_item(
         &self,
         request: Request<AbandonOrchestrationWorkItemRequest>,
-    ) -> Answered<AbandonOrchestrationWorkItemResponse> {
+    ) -> RpcResult<AbandonOrchestrationWorkItemResponse> {
         let call = async {
             let token = request.map(|it| it.completion_token);
             release::abandon(&self.0, WorkKind::Orchestration, token).await?;
@@ -229,7 +229,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn abandon_entity_work_item(
         &self,
         request: Request<AbandonEntityWorkItemRequest>,
-    ) -> Answered<AbandonEntityWorkItemResponse> {
+    ) -> RpcResult<AbandonEntityWorkItemResponse> {
         let call = async {
             let reason = &request.get_ref().reason;
             tracing::debug!(reason, "a client abandons an entity work item");
@@ -243,7 +243,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn release_orchestration_work_item(
         &self,
         request: Request<ReleaseOrchestrationWorkItemRequest>,
-    ) -> Answered<ReleaseOrchestrationWorkItemResponse> {
+    ) -> RpcResult<ReleaseOrchestrationWorkItemResponse> {
         let call = async {
             let token = request.map(|it| it.completion_token);
             release::release(&self.0, WorkKind::Orchestration, token).await?;
@@ -255,7 +255,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn complete_entity_work_item(
         &self,
         request: Request<CompleteEntityWorkItemRequest>,
-    ) -> Answered<CompleteEntityWorkItemResponse> {
+    ) -> RpcResult<CompleteEntityWorkItemResponse> {
         let call = async {
             complete_work_item::batch(&self.0, request, Keep::No).await?;
             Ok(CompleteEntityWorkItemResponse {})
@@ -266,7 +266,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn complete_entity_work_item_with_extended_session(
         &self,
         request: Request<CompleteEntityWorkItemRequest>,
-    ) -> Answered<SessionStream> {
+    ) -> RpcResult<SessionStream> {
         let call = async {
             let kept = complete_work_item::batch(&self.0, request, Keep::Yes).await?;
             Ok(session::of_batches(&self.0, kept))
@@ -279,7 +279,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn release_entity_work_item(
         &self,
         request: Request<ReleaseEntityWorkItemRequest>,
-    ) -> Answered<ReleaseEntityWorkItemResponse> {
+    ) -> RpcResult<ReleaseEntityWorkItemResponse> {
         let call = async {
             let token = request.map(|it| it.completion_token);
             release::release(&self.0, WorkKind::Entity, token).await?;
@@ -288,7 +288,7 @@ impl backend_service_server::BackendService for BackendService {
         self.0.answer(Rpc::ReleaseEntityWorkItem, call).await
     }
 
-    async fn ping(&self, request: Request<PingRequest>) -> Answered<PingResponse> {
+    async fn ping(&self, request: Request<PingRequest>) -> RpcResult<PingResponse> {
         let call = async {
             self.0.check_hub(&request).await?;
             self.0.check_not_draining()?;
@@ -300,7 +300,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn get_metrics(
         &self,
         request: Request<GetMetricsRequest>,
-    ) -> Answered<GetMetricsResponse> {
+    ) -> RpcResult<GetMetricsResponse> {
         let call = get_metrics::call(&self.0, request);
         self.0.answer(Rpc::GetMetrics, call).await
     }
@@ -308,7 +308,7 @@ impl backend_service_server::BackendService for BackendService {
     async fn begin_worker_drain(
         &self,
         request: Request<BeginWorkerDrainRequest>,
-    ) -> Answered<BeginWorkerDrainResponse> {
+    ) -> RpcResult<BeginWorkerDrainResponse> {
         let call = begin_worker_drain::call(&self.0, request);
         self.0.answer(Rpc::BeginWorkerDrain, call).await
     }

@@ -11,7 +11,7 @@ use longhaul_types::{HubId, InstanceId};
 use tonic::{Request, Status};
 
 use super::completion::{self, Completed, CompletionContext};
-use super::{Answered, Completion, TaskHubService};
+use super::{Completion, RpcResult, TaskHubService};
 use crate::rpc::Rpc;
 use crate::validation::fields::ANSWER_ID;
 use crate::work_item::answered_probe;
@@ -21,7 +21,7 @@ impl Completion for ActivityResponse {
     fn serve(
         service: &TaskHubService,
         request: Request<Box<Self>>,
-    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send {
+    ) -> impl Future<Output = RpcResult<CompleteTaskResponse>> + Send {
         service.answer(Rpc::CompleteActivityTask, call(service, request))
     }
 }

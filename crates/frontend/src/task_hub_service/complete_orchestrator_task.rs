@@ -18,7 +18,7 @@ use prost::Message;
 use tonic::{Request, Status};
 
 use super::completion::{self, Completed, CompletionContext};
-use super::{Answered, Completion, TaskHubService};
+use super::{Completion, RpcResult, TaskHubService};
 use crate::from_proto;
 use crate::rpc::Rpc;
 use crate::validation::fields::{ANSWER_ID, PART_TOKEN};
@@ -28,7 +28,7 @@ impl Completion for OrchestratorResponse {
     fn serve(
         service: &TaskHubService,
         request: Request<Box<Self>>,
-    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send {
+    ) -> impl Future<Output = RpcResult<CompleteTaskResponse>> + Send {
         service.answer(Rpc::CompleteOrchestratorTask, call(service, request))
     }
 }

@@ -222,7 +222,7 @@ impl TaskHubService {
     }
 }
 
-pub(crate) type Answered<T> = Result<Response<T>, Status>;
+pub(crate) type RpcResult<T> = Result<Response<T>, Status>;
 
 /// The message of a call that tonic or the [fast path](crate::fast_path) may have read.
 pub(crate) trait Completion: prost::Message + Default + 'static {
@@ -230,7 +230,7 @@ pub(crate) trait Completion: prost::Message + Default + 'static {
     fn serve(
         service: &TaskHubService,
         request: Request<Box<Self>>,
-    ) -> impl Future<Output = Answered<CompleteTaskResponse>> + Send;
+    ) -> impl Future<Output = RpcResult<CompleteTaskResponse>> + Send;
 }
 
 #[tonic::async_trait]
@@ -238,7 +238,7 @@ impl TaskHubSidecarService for TaskHubService {
     type StreamInstanceHistoryStream = HistoryChunks;
     type GetWorkItemsStream = WorkItemStream;
 
-    async fn hello(&self, request: Request<()>) -> Answered<()> {
+    async fn hello(&self, request: Request<()>) -> RpcResult<()> {
         self.answer(Rpc::Hello, async {
             // This also succeeds while the node shuts down, because Node.js workers give up if their first call fails.
             self.check_hub(&request).await
@@ -249,7 +249,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn start_instance(
         &self,
         request: Request<CreateInstanceRequest>,
-    ) -> Answered<CreateInstanceResponse> {
+    ) -> RpcResult<CreateInstanceResponse> {
         self.answer(Rpc::StartInstance, start_instance::call(self, request))
             .await
     }
@@ -257,7 +257,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn get_instance(
         &self,
         request: Request<GetInstanceRequest>,
-    ) -> Answered<GetInstanceResponse> {
+    ) -> RpcResult<GetInstanceResponse> {
         self.answer(Rpc::GetInstance, get_instance::call(self, request))
             .await
     }
@@ -265,7 +265,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn wait_for_instance_start(
         &self,
         request: Request<GetInstanceRequest>,
-    ) -> Answered<GetInstanceResponse> {
+    ) -> RpcResult<GetInstanceResponse> {
         self.answer(
             Rpc::WaitForInstanceStart,
             wait_for_instance::start(self, request),
@@ -276,7 +276,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn wait_for_instance_completion(
         &self,
         request: Request<GetInstanceRequest>,
-    ) -> Answered<GetInstanceResponse> {
+    ) -> RpcResult<GetInstanceResponse> {
         self.answer(
             Rpc::WaitForInstanceCompletion,
             wait_for_instance::completion(self, request),
@@ -287,7 +287,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn raise_event(
         &self,
         request: Request<RaiseEventRequest>,
-    ) -> Answered<RaiseEventResponse> {
+    ) -> RpcResult<RaiseEventResponse> {
         self.answer(Rpc::RaiseEvent, raise_event::call(self, request))
             .await
     }
@@ -295,7 +295,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn terminate_instance(
         &self,
         request: Request<TerminateRequest>,
-    ) -> Answered<TerminateResponse> {
+    ) -> RpcResult<TerminateResponse> {
         self.answer(Rpc::TerminateInstance, lifecycle::terminate(self, request))
             .await
     }
@@ -303,12 +303,12 @@ impl TaskHubSidecarService for TaskHubService {
     async fn suspend_instance(
         &self,
         request: Request<SuspendRequest>,
-    ) -> Answered<SuspendResponse> {
+    ) -> RpcResult<SuspendResponse> {
         self.answer(Rpc::SuspendInstance, lifecycle::suspend(self, request))
             .await
     }
 
-    async fn resume_instance(&self, request: Request<ResumeRequest>) -> Answered<ResumeResponse> {
+    async fn resume_instance(&self, request: Request<ResumeRequest>) -> RpcResult<ResumeResponse> {
         self.answer(Rpc::ResumeInstance, lifecycle::resume(self, request))
             .await
     }
@@ -316,7 +316,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn restart_instance(
         &self,
         request: Request<RestartInstanceRequest>,
-    ) -> Answered<RestartInstanceResponse> {
+    ) -> RpcResult<RestartInstanceResponse> {
         self.answer(Rpc::RestartInstance, restart_instance::call(self, request))
             .await
     }
@@ -324,7 +324,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn rewind_instance(
         &self,
         request: Request<RewindInstanceRequest>,
-    ) -> Answered<RewindInstanceResponse> {
+    ) -> RpcResult<RewindInstanceResponse> {
         self.answer(Rpc::RewindInstance, rewind_instance::call(self, request))
             .await
     }
@@ -332,7 +332,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn query_instances(
         &self,
         request: Request<QueryInstancesRequest>,
-    ) -> Answered<QueryInstancesResponse> {
+    ) -> RpcResult<QueryInstancesResponse> {
         self.answer(Rpc::QueryInstances, query_instances::call(self, request))
             .await
     }
@@ -340,7 +340,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn list_instance_ids(
         &self,
         request: Request<ListInstanceIdsRequest>,
-    ) -> Answered<ListInstanceIdsResponse> {
+    ) -> RpcResult<ListInstanceIdsResponse> {
         self.answer(Rpc::ListInstanceIds, list_instance_ids::call(self, request))
             .await
     }
@@ -348,7 +348,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn purge_instances(
         &self,
         request: Request<PurgeInstancesRequest>,
-    ) -> Answered<PurgeInstancesResponse> {
+    ) -> RpcResult<PurgeInstancesResponse> {
         self.answer(Rpc::PurgeInstances, purge_instances::call(self, request))
             .await
     }
@@ -356,7 +356,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn stream_instance_history(
         &self,
         request: Request<StreamInstanceHistoryRequest>,
-    ) -> Answered<Self::StreamInstanceHistoryStream> {
+    ) -> RpcResult<Self::StreamInstanceHistoryStream> {
         self.answer(
             Rpc::StreamInstanceHistory,
             stream_instance_history::call(self, request),
@@ -367,7 +367,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn skip_graceful_orchestration_terminations(
         &self,
         request: Request<SkipGracefulOrchestrationTerminationsRequest>,
-    ) -> Answered<SkipGracefulOrchestrationTerminationsResponse> {
+    ) -> RpcResult<SkipGracefulOrchestrationTerminationsResponse> {
         self.answer(
             Rpc::SkipGracefulOrchestrationTerminations,
             skip_graceful::call(self, request),
@@ -378,7 +378,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn get_work_items(
         &self,
         request: Request<GetWorkItemsRequest>,
-    ) -> Answered<Self::GetWorkItemsStream> {
+    ) -> RpcResult<Self::GetWorkItemsStream> {
         self.answer(Rpc::GetWorkItems, get_work_items::call(self, request))
             .await
     }
@@ -386,21 +386,21 @@ impl TaskHubSidecarService for TaskHubService {
     async fn complete_activity_task(
         &self,
         request: Request<ActivityResponse>,
-    ) -> Answered<CompleteTaskResponse> {
+    ) -> RpcResult<CompleteTaskResponse> {
         Completion::serve(self, request.map(Box::new)).await
     }
 
     async fn complete_orchestrator_task(
         &self,
         request: Request<OrchestratorResponse>,
-    ) -> Answered<CompleteTaskResponse> {
+    ) -> RpcResult<CompleteTaskResponse> {
         Completion::serve(self, request.map(Box::new)).await
     }
 
     async fn complete_entity_task(
         &self,
         request: Request<EntityBatchResult>,
-    ) -> Answered<CompleteTaskResponse> {
+    ) -> RpcResult<CompleteTaskResponse> {
         self.answer(
             Rpc::CompleteEntityTask,
             complete_entity_task::call(self, request),
@@ -411,7 +411,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn abandon_task_activity_work_item(
         &self,
         request: Request<AbandonActivityTaskRequest>,
-    ) -> Answered<AbandonActivityTaskResponse> {
+    ) -> RpcResult<AbandonActivityTaskResponse> {
         self.answer(Rpc::AbandonTaskActivityWorkItem, async {
             abandon::call(
                 self,
@@ -428,7 +428,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn abandon_task_orchestrator_work_item(
         &self,
         request: Request<AbandonOrchestrationTaskRequest>,
-    ) -> Answered<AbandonOrchestrationTaskResponse> {
+    ) -> RpcResult<AbandonOrchestrationTaskResponse> {
         self.answer(Rpc::AbandonTaskOrchestratorWorkItem, async {
             abandon::call(
                 self,
@@ -445,7 +445,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn abandon_task_entity_work_item(
         &self,
         request: Request<AbandonEntityTaskRequest>,
-    ) -> Answered<AbandonEntityTaskResponse> {
+    ) -> RpcResult<AbandonEntityTaskResponse> {
         self.answer(Rpc::AbandonTaskEntityWorkItem, async {
             abandon::call(
                 self,
@@ -462,12 +462,12 @@ impl TaskHubSidecarService for TaskHubService {
     async fn signal_entity(
         &self,
         request: Request<SignalEntityRequest>,
-    ) -> Answered<SignalEntityResponse> {
+    ) -> RpcResult<SignalEntityResponse> {
         self.answer(Rpc::SignalEntity, signal_entity::call(self, request))
             .await
     }
 
-    async fn get_entity(&self, request: Request<GetEntityRequest>) -> Answered<GetEntityResponse> {
+    async fn get_entity(&self, request: Request<GetEntityRequest>) -> RpcResult<GetEntityResponse> {
         self.answer(Rpc::GetEntity, get_entity::call(self, request))
             .await
     }
@@ -475,7 +475,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn query_entities(
         &self,
         request: Request<QueryEntitiesRequest>,
-    ) -> Answered<QueryEntitiesResponse> {
+    ) -> RpcResult<QueryEntitiesResponse> {
         self.answer(Rpc::QueryEntities, query_entities::call(self, request))
             .await
     }
@@ -483,7 +483,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn clean_entity_storage(
         &self,
         request: Request<CleanEntityStorageRequest>,
-    ) -> Answered<CleanEntityStorageResponse> {
+    ) -> RpcResult<CleanEntityStorageResponse> {
         self.answer(
             Rpc::CleanEntityStorage,
             clean_entity_storage::call(self, &request),
@@ -494,7 +494,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn create_task_hub(
         &self,
         request: Request<CreateTaskHubRequest>,
-    ) -> Answered<CreateTaskHubResponse> {
+    ) -> RpcResult<CreateTaskHubResponse> {
         self.answer(Rpc::CreateTaskHub, create_task_hub::call(self, request))
             .await
     }
@@ -502,7 +502,7 @@ impl TaskHubSidecarService for TaskHubService {
     async fn delete_task_hub(
         &self,
         request: Request<DeleteTaskHubRequest>,
-    ) -> Answered<DeleteTaskHubResponse> {
+    ) -> RpcResult<DeleteTaskHubResponse> {
         self.answer(Rpc::DeleteTaskHub, delete_task_hub::call(self, request))
             .await
     }

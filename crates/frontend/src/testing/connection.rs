@@ -26,14 +26,14 @@ pub(crate) struct Connection(SendRequest<Full<Bytes>>);
 
 /// The response to a call.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct CallResponse {
     pub(crate) http: StatusCode,
     pub(crate) status: Option<Status>,
     /// The first message.
     pub(crate) message: Option<Bytes>,
 }
 
-impl Answered {
+impl CallResponse {
     /// Returns the gRPC status, if there is one.
     pub(crate) fn code(&self) -> Option<Code> {
         self.status.as_ref().map(Status::code)
@@ -52,11 +52,11 @@ impl Connection {
     }
 
     /// Makes a well-formed call with one message.
-    pub(crate) async fn call(&self, rpc: Rpc, message: &[u8]) -> Answered {
+    pub(crate) async fn call(&self, rpc: Rpc, message: &[u8]) -> CallResponse {
         self.send(request(rpc, framed(message))).await
     }
 
-    pub(crate) async fn send(&self, request: Request<Full<Bytes>>) -> Answered {
+    pub(crate) async fn send(&self, request: Request<Full<Bytes>>) -> CallResponse {
         let mut requests = self.0.clone();
         let answer = async {
             requests.ready().await.expect("the connection is open");
@@ -107,9 +107,9 @@ pub(crate) fn framed(message: &[u8]) -> Vec<u8> {
 }
 
 /// Reads a response up to its first message, or to its end if it has none.
-async fn read(response: Response<Incoming>) -> Answered {
+async fn read(response: Response<Incoming>) -> CallResponse {
     let (head, mut body) = response.into_parts();
-    let mut answered = Answered {
+    let mut answered = CallResponse {
         http: head.status,
         status: Status::from_header_map(&head.headers),
         message: None,

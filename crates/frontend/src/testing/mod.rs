@@ -9,6 +9,6 @@ pub(crate) mod wire;
 mod worker;
 
 pub(crate) use client::{BackendClient, Client};
-pub(crate) use connection::{Answered, Connection};
+pub(crate) use connection::{CallResponse, Connection};
 pub(crate) use node::{HUB, Node, OTHER_HUB, PENDING_EVENTS_MAX};
 pub(crate) use worker::{Worker, completes, fails, schedules, starts_child, terminates};

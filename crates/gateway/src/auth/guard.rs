@@ -27,7 +27,7 @@ use super::rejected_workers::is_worker_call;
 use super::requests::{Client, NEEDS_TLS, Origin};
 use super::streams::{LongCallCredential, Sender, Worker};
 use super::{Gate, requests};
-use crate::grpc::{Answer, Peer, Services};
+use crate::grpc::{Peer, ResponseFuture, Services};
 use crate::keda_calls;
 
 const CALLS: &str = "longhaul_calls_total";
@@ -110,12 +110,12 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answer<S::Future>;
+    type Future = ResponseFuture<S::Future>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         if requests::lacks_tls(self.0.peer.transport, &request) {
             self.0.note_rejected(&request, NEEDS_TLS);
-            return Answer::ready(requests::only_tls(&request).map(Body::new));
+            return ResponseFuture::ready(requests::only_tls(&request).map(Body::new));
         }
         if keda_calls::serves(request.uri().path()) && !keda_calls::has_message(&request) {
             let connection = self.clone();
@@ -125,7 +125,7 @@ where
                     Err(status) => Ok(status.into_http()),
                 }
             };
-            return Answer::OfOthers(answer.boxed());
+            return ResponseFuture::OfOthers(answer.boxed());
         }
         let connection = &self.0;
         let rule = match calls::rpc(request.uri().path()) {
@@ -135,14 +135,16 @@ where
                     path = request.uri().path(),
                     "a client has made a call that is not served"
                 );
-                return Answer::ready(
+                return ResponseFuture::ready(
                     longhaul_frontend::unserved(request.uri().path()).into_http(),
                 );
             }
             None => {
                 // The HTTP API checks the rights itself, because it knows its routes.
                 let connection = connection.clone();
-                return Answer::OfOthers(async move { connection.request(request).await }.boxed());
+                return ResponseFuture::OfOthers(
+                    async move { connection.request(request).await }.boxed(),
+                );
             }
         };
         let header = request.headers().get(header::AUTHORIZATION);
@@ -150,7 +152,9 @@ where
             Some(caller) => connection.answer(request, rule, caller),
             None => {
                 let connection = connection.clone();
-                Answer::OfOthers(async move { connection.sign_in(request, rule).await }.boxed())
+                ResponseFuture::OfOthers(
+                    async move { connection.sign_in(request, rule).await }.boxed(),
+                )
             }
         }
     }
@@ -236,7 +240,7 @@ where
         mut request: Request<Incoming>,
         rule: Rule,
         caller: Arc<Caller>,
-    ) -> Answer<S::Future> {
+    ) -> ResponseFuture<S::Future> {
         let gate = &self.guard.gate;
         // An open server gives a token even for a wrong key. Its holder will be refused like a caller without one.
         let is_known = *caller.identity() != Identity::Anonymous;
@@ -251,12 +255,12 @@ where
             self.note_rejected(&request, status.message());
             self.audited(&request, rule, Some(caller))
                 .end(Outcome::Refused(status.message().to_owned()));
-            return Answer::ready(status.into_http());
+            return ResponseFuture::ready(status.into_http());
         }
         if let Err(reason) = gate.admit(&caller, if rule.needs.is_in_hub() { hub } else { "" })
             && !is_answer(path)
         {
-            return Answer::ready(Status::resource_exhausted(reason).into_http());
+            return ResponseFuture::ready(Status::resource_exhausted(reason).into_http());
         }
         let is_long = crate::long_calls::is_long(path) || keda_calls::is_stream(path);
         if is_long && is_worker_call(path) {
@@ -293,7 +297,7 @@ where
             });
             Ok(response)
         };
-        Answer::OfOthers(answer.boxed())
+        ResponseFuture::OfOthers(answer.boxed())
     }
 
     /// Returns the task hub that a call names. The services refuse a call that names several, or an invalid one.

@@ -88,7 +88,7 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = EndableAnswer<S::Future>;
+    type Future = EndableFuture<S::Future>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.service.poll_ready(cx)
@@ -105,7 +105,7 @@ where
             is_stream: parts.path.ends_with(STREAMING_METHOD),
             on_end: self.endings.on_end(&parts),
         });
-        EndableAnswer {
+        EndableFuture {
             answer: self.service.call(request),
             call,
         }
@@ -138,13 +138,13 @@ impl Drop for LongCall {
 }
 
 /// The future of a response. Resolves to a status if the call has to end first.
-pub struct EndableAnswer<F> {
+pub struct EndableFuture<F> {
     answer: F,
     /// `None` for a short call.
     call: Option<LongCall>,
 }
 
-impl<F> Future for EndableAnswer<F>
+impl<F> Future for EndableFuture<F>
 where
     F: Future<Output = Result<Response<Body>, Infallible>> + Unpin,
 {
@@ -297,7 +297,7 @@ mod tests {
         body: Option<Body>,
         when: &CancellationToken,
         path: &str,
-    ) -> EndableAnswer<BoxFuture<'static, Result<Response<Body>, Infallible>>> {
+    ) -> EndableFuture<BoxFuture<'static, Result<Response<Body>, Infallible>>> {
         let when = When {
             ended: when.clone(),
             ..When::default()
@@ -309,7 +309,7 @@ mod tests {
         body: Option<Body>,
         when: &When,
         path: &str,
-    ) -> EndableAnswer<BoxFuture<'static, Result<Response<Body>, Infallible>>> {
+    ) -> EndableFuture<BoxFuture<'static, Result<Response<Body>, Infallible>>> {
         let request = Request::builder().uri(path).header("taskhub", "orders");
         EndLongCalls::new(Answers(body), when.clone())
             .call(request.body(()).expect("a valid request"))

@@ -52,7 +52,7 @@ pub fn side_routes(health: HealthServer<impl Health>, probes: Router) -> anyhow:
     Ok(routes.into_axum_router().merge(probes))
 }
 
-impl<F> Answer<F> {
+impl<F> ResponseFuture<F> {
     /// Returns the future of a response that is there already.
     pub fn ready(response: Response<Body>) -> Self {
         Self::OfOthers(Box::pin(std::future::ready(Ok(response))))
@@ -66,30 +66,30 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answer<S::Future>;
+    type Future = ResponseFuture<S::Future>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let path = request.uri().path();
         if self.names.iter().any(|name| is_call_of(path, name)) {
             // The service is always ready, because its clones share their state.
-            return Answer::OfService(self.service.clone().call(request));
+            return ResponseFuture::OfService(self.service.clone().call(request));
         }
         let response = self.others.clone().call(request);
-        Answer::OfOthers(Box::pin(async move {
+        ResponseFuture::OfOthers(Box::pin(async move {
             response.await.map(|response| response.map(Body::new))
         }))
     }
 }
 
 /// The future of a response. That of the service for SDKs is not boxed.
-pub enum Answer<F> {
+pub enum ResponseFuture<F> {
     /// From the service for SDKs.
     OfService(F),
     /// From another service.
     OfOthers(BoxFuture<'static, Result<Response<Body>, Infallible>>),
 }
 
-impl<F> Future for Answer<F>
+impl<F> Future for ResponseFuture<F>
 where
     F: Future<Output = Result<Response<Body>, Infallible>> + Unpin,
 {

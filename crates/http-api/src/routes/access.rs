@@ -11,7 +11,7 @@ use longhaul_http_types::{
     Key, KeyCreation, KeyList, KeyRotation, LockOut, LockOutList, NewKey, Session, SessionRequest,
 };
 
-use super::{Answer, Done, answer};
+use super::{Done, JsonResult, ok_json};
 use crate::accounts::OverTls;
 use crate::api_error::ApiError;
 use crate::audit;
@@ -23,10 +23,10 @@ use crate::state::ApiState;
 pub(super) async fn session(
     State(api): State<ApiState>,
     Extension(caller): Extension<SignIn>,
-) -> Answer<Session> {
+) -> JsonResult<Session> {
     let mut session = api.accounts().session(&caller);
     session.cluster_id = Some(api.about().cluster_id.clone());
-    answer(session)
+    ok_json(session)
 }
 
 /// Signs a browser in with an API key or token. The response sets a cookie.
@@ -75,8 +75,8 @@ pub(super) async fn end_all(State(api): State<ApiState>) -> Result<Done, ApiErro
 
 /// Lists the API keys, without their secrets.
 #[utoipa::path(get, path = "/api/v1/keys", tag = "access", responses((status = 200, body = KeyList)))]
-pub(super) async fn keys(State(api): State<ApiState>) -> Answer<KeyList> {
-    answer(api.accounts().keys())
+pub(super) async fn keys(State(api): State<ApiState>) -> JsonResult<KeyList> {
+    ok_json(api.accounts().keys())
 }
 
 /// Creates an API key. The secret is returned only once.
@@ -85,10 +85,10 @@ pub(super) async fn keys(State(api): State<ApiState>) -> Answer<KeyList> {
 pub(super) async fn create(
     State(api): State<ApiState>,
     Body(creation): Body<KeyCreation>,
-) -> Answer<NewKey> {
+) -> JsonResult<NewKey> {
     let created = api.accounts().create_key(creation).await?;
     audit::notes().object("create", described(&created.key));
-    answer(created)
+    ok_json(created)
 }
 
 /// Rotates an API key by creating a replacement. The old key remains valid for an overlap period.
@@ -98,7 +98,7 @@ pub(super) async fn rotate(
     State(api): State<ApiState>,
     Path(name): Path<String>,
     Body(rotation): Body<KeyRotation>,
-) -> Answer<NewKey> {
+) -> JsonResult<NewKey> {
     let rotated = api.accounts().rotate_key(name, rotation.overlap_seconds);
     let rotated = rotated.await?;
     audit::notes().object(
@@ -109,7 +109,7 @@ pub(super) async fn rotate(
             rotation.overlap_seconds
         ),
     );
-    answer(rotated)
+    ok_json(rotated)
 }
 
 fn described(key: &Key) -> String {
@@ -147,8 +147,8 @@ pub(super) async fn revoke(
 
 /// Lists the users, pods and certificates that are locked out.
 #[utoipa::path(get, path = "/api/v1/lock-outs", tag = "access", responses((status = 200, body = LockOutList)))]
-pub(super) async fn lock_outs(State(api): State<ApiState>) -> Answer<LockOutList> {
-    answer(api.accounts().lock_outs())
+pub(super) async fn lock_outs(State(api): State<ApiState>) -> JsonResult<LockOutList> {
+    ok_json(api.accounts().lock_outs())
 }
 
 /// Locks out a subject or name, so that all nodes reject its credentials. This also ends its
@@ -158,7 +158,7 @@ pub(super) async fn lock_outs(State(api): State<ApiState>) -> Answer<LockOutList
 pub(super) async fn lock_out(
     State(api): State<ApiState>,
     Body(wanted): Body<LockOut>,
-) -> Answer<LockOut> {
+) -> JsonResult<LockOut> {
     audit::notes().object(
         "lock out",
         format!("{} ({})", wanted.subject, wanted.issuer),
@@ -170,7 +170,7 @@ pub(super) async fn lock_out(
     api.accounts().lock_out(principal).await?;
     let mut all = api.accounts().lock_outs().items.into_iter();
     let made = all.find(|it| it.issuer == wanted.issuer && it.subject == wanted.subject);
-    answer(made.unwrap_or(LockOut {
+    ok_json(made.unwrap_or(LockOut {
         since: None,
         ..wanted
     }))

@@ -13,7 +13,7 @@ use longhaul_types::{ExecutionId, Feature};
 
 use super::instance::{key, view};
 use super::orchestrations::input;
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::api_error::ApiError;
@@ -54,8 +54,8 @@ fn check(permit: &ActionPermit, verb: &str, id: &str) -> Result<(), ApiError> {
     })
 }
 
-fn done(key: &InstanceKey) -> Answer<InstanceRef> {
-    answer(InstanceRef {
+fn done(key: &InstanceKey) -> JsonResult<InstanceRef> {
+    ok_json(InstanceRef {
         instance_id: key.id.as_str().to_owned(),
     })
 }
@@ -79,7 +79,7 @@ pub(super) async fn raise_event(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(event): Body<RaiseEventRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let (hub, key) = key(&api, &hub, &id)?;
     let status = render::status(view(&api, &hub, &key).await?.status);
     let has_failed = status == Status::Failed;
@@ -139,7 +139,7 @@ pub(super) async fn suspend(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let (hub, key) = permitted(&api, &hub, &id, "suspend", |it| it.suspend).await?;
     api.suspend_live(&hub.name, &key, only_reason(why)?).await?;
     done(&key)
@@ -153,7 +153,7 @@ pub(super) async fn resume(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(why): Body<ReasonRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let (hub, key) = permitted(&api, &hub, &id, "resume", |it| it.resume).await?;
     let id = key.id.as_str().to_owned();
     api.resume(&hub.name, id, only_reason(why)?).await?;
@@ -168,7 +168,7 @@ pub(super) async fn terminate(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<TerminateRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let (hub, key) = permitted(&api, &hub, &id, "terminate", |it| it.terminate).await?;
     let output = how.reason.map(|reason| as_output(&reason));
     let recursive = how.recursive.unwrap_or(true);
@@ -185,7 +185,7 @@ pub(super) async fn restart(
     Path((hub, id)): Path<(String, String)>,
     trace: CallerTrace,
     Body(how): Body<RestartRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let (hub, key) = permitted(&api, &hub, &id, "restart", |it| it.restart).await?;
     let id = key.id.as_str().to_owned();
     let is_scheduled = crate::schedule::lookup::is_scheduled_run(&api, &key).await?;
@@ -194,7 +194,7 @@ pub(super) async fn restart(
         return Err(crate::schedule::lookup::loses_due_time().about("newInstanceId"));
     }
     let instance_id = api.restart(&hub.name, id, with_new_id, trace).await?;
-    answer(InstanceRef { instance_id })
+    ok_json(InstanceRef { instance_id })
 }
 
 /// Rewinds a failed instance to just before the failure or a chosen step, and resumes from there. With `reopen`, also rewinds a
@@ -206,7 +206,7 @@ pub(super) async fn rewind(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<ReasonRequest>,
-) -> Answer<Rewound> {
+) -> JsonResult<Rewound> {
     let wanted = Wanted::from(&how);
     wanted.check(&api)?;
     // With `reopen`, the rewind itself explains what is wrong with the status.
@@ -220,7 +220,7 @@ pub(super) async fn rewind(
     let (hub, key) = permitted(&api, &hub, &id, "rewind", permit).await?;
     let execution = how.execution_id.map(ExecutionId::new);
     let events = rewinds::rewind(&api, (&hub.name, &key), &wanted, execution, how.reason).await?;
-    answer(Rewound {
+    ok_json(Rewound {
         instance_id: key.id.as_str().to_owned(),
         delivered_events: events.delivered,
         dropped_events: events.dropped,
@@ -236,7 +236,7 @@ pub(super) async fn retry(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<RetryRequest>,
-) -> Answer<Retried> {
+) -> JsonResult<Retried> {
     let (found, key) = key(&api, &hub, &id)?;
     if how.no_hold == Some(true) {
         if how.force == Some(true) || how.replay == Some(true) {
@@ -248,7 +248,7 @@ pub(super) async fn retry(
         }
         view(&api, &found, &key).await?;
         audit::notes().instance(retry::GIVE_UP, key.id.as_str());
-        return answer(retry::held(&api, &key, NextMismatch::Fails).await?);
+        return ok_json(retry::held(&api, &key, NextMismatch::Fails).await?);
     }
     if let Err(refusal) = permitted(&api, &hub, &id, "retry", |it| it.retry).await {
         // A suspended or ended instance can still have held activities.
@@ -258,7 +258,7 @@ pub(super) async fn retry(
             return Err(refusal);
         }
         audit::notes().instance("retry", key.id.as_str());
-        return answer(retry::held(&api, &key, NextMismatch::Holds).await?);
+        return ok_json(retry::held(&api, &key, NextMismatch::Holds).await?);
     }
     audit::notes().instance("retry", key.id.as_str());
     let timers = if how.force == Some(true) {
@@ -266,7 +266,7 @@ pub(super) async fn retry(
     } else {
         Timers::OfPolicies(None)
     };
-    answer(match how.replay {
+    ok_json(match how.replay {
         Some(true) => retry::with_replay(&api, &key, timers).await?,
         _ => retry::now(&api, &key, timers).await?,
     })
@@ -280,12 +280,12 @@ pub(super) async fn purge(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(how): Body<PurgeRequest>,
-) -> Answer<Purged> {
+) -> JsonResult<Purged> {
     let (hub, key) = permitted(&api, &hub, &id, "purge", |it| it.purge).await?;
     let instance_id = key.id.as_str().to_owned();
     let recursive = how.recursive.unwrap_or(false);
     let deleted = api.purge(&hub.name, instance_id.clone(), recursive).await?;
-    answer(Purged {
+    ok_json(Purged {
         instance_id,
         deleted,
     })

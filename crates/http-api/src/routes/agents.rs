@@ -14,7 +14,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::entities::{entity_id, find, no_entity, parts};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::json::{Body, Query};
 use crate::state::{ApiState, to_hub};
@@ -45,7 +45,7 @@ pub(super) async fn list(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
-) -> Answer<Page<AgentSession>> {
+) -> JsonResult<Page<AgentSession>> {
     let hub = api.hub(&hub)?;
     let begin = match (parameters.name, parameters.key) {
         (None, None) => format!("@{AGENT_PREFIX}"),
@@ -78,7 +78,7 @@ pub(super) async fn list(
         let read = transcript(it.instance_id, modified_at, backlog, size, state.as_bytes());
         Some(read?.session)
     });
-    answer(Page {
+    ok_json(Page {
         items: sessions.collect(),
         next,
     })
@@ -90,7 +90,7 @@ pub(super) async fn list(
 pub(super) async fn get(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Transcript> {
+) -> JsonResult<Transcript> {
     let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, session_id(&id)?);
     let _permit = api.budget().take().await?;
@@ -101,7 +101,7 @@ pub(super) async fn get(
     let size = StateSize::new(state.len() as u64, api.payload_limit(&hub));
     let (id, modified_at) = (key.id.as_str().to_owned(), render::time(view.modified_at));
     let read = transcript(id, modified_at, view.backlog.into(), size, &state);
-    answer(read.ok_or_else(|| {
+    ok_json(read.ok_or_else(|| {
         ApiError::not_found(format!(
             "the state of entity {} is not a conversation",
             key.id

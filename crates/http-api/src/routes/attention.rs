@@ -4,7 +4,7 @@ use axum::extract::{Path, State};
 use longhaul_engine::attention::Reason;
 use longhaul_http_types::Attention;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::attention::shown;
 use crate::state::ApiState;
 
@@ -15,7 +15,7 @@ use crate::state::ApiState;
 pub(super) async fn attention(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
-) -> Answer<Attention> {
+) -> JsonResult<Attention> {
     let hub = api.hub(&hub)?;
     let as_of = api.now();
     let summary = api.router().attention(Some(hub.id)).await;
@@ -31,5 +31,5 @@ pub(super) async fn attention(
         .groups
         .iter_mut()
         .for_each(|group| group.hub = None);
-    answer(attention)
+    ok_json(attention)
 }

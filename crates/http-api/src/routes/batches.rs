@@ -18,7 +18,7 @@ use longhaul_proto::sidecar::{
 use longhaul_types::{HubId, InstanceId};
 
 use super::hubs::confirm;
-use super::{Answer, answer, orchestrations};
+use super::{JsonResult, ok_json, orchestrations};
 use crate::api_error::ApiError;
 use crate::attention;
 use crate::audit;
@@ -280,10 +280,10 @@ fn for_plan(view: &InstanceView, position: usize) -> InstanceView {
 pub(super) async fn list(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
-) -> Answer<BatchList> {
+) -> JsonResult<BatchList> {
     let hub = api.hub(&hub)?;
     let Some(client) = api.jobs_hub() else {
-        return answer(BatchList { items: Vec::new() });
+        return ok_json(BatchList { items: Vec::new() });
     };
     let wanted = InstanceSearch {
         tags: vec![Tag {
@@ -316,7 +316,7 @@ pub(super) async fn list(
         }
     });
     let items: Vec<_> = items.collect();
-    answer(BatchList {
+    ok_json(BatchList {
         items: join_all(items).await,
     })
 }
@@ -363,9 +363,9 @@ async fn named(
 pub(super) async fn get(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Batch> {
+) -> JsonResult<Batch> {
     let (hub, _, _, job, batch) = named(&api, &hub, &id).await?;
-    answer(batches::outcome::with_counts(&api, hub.id, job, batch).await)
+    ok_json(batches::outcome::with_counts(&api, hub.id, job, batch).await)
 }
 
 /// Lists the instances that a batch job did not change, with the reasons.
@@ -374,11 +374,11 @@ pub(super) async fn get(
 pub(super) async fn failures(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<BatchFailures> {
+) -> JsonResult<BatchFailures> {
     let (.., job, _) = named(&api, &hub, &id).await?;
     let all = job.skipped + job.failed;
     let more = all.saturating_sub(batches::FAILURES_MAX as u64);
-    answer(BatchFailures {
+    ok_json(BatchFailures {
         items: job.failures,
         more: (more > 0).then_some(more),
     })
@@ -390,9 +390,9 @@ pub(super) async fn failures(
 pub(super) async fn outcome(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<BatchOutcome> {
+) -> JsonResult<BatchOutcome> {
     let (hub, _, _, job, batch) = named(&api, &hub, &id).await?;
-    answer(batches::outcome::read(&api, hub.id, job, &batch).await?)
+    ok_json(batches::outcome::read(&api, hub.id, job, &batch).await?)
 }
 
 /// Cancels a batch job. Changes already made are not undone.
@@ -401,7 +401,7 @@ pub(super) async fn outcome(
 pub(super) async fn cancel(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Batch> {
+) -> JsonResult<Batch> {
     let (hub, client, id, _, batch) = named(&api, &hub, &id).await?;
     if batch.ended_at.is_some() {
         return Err(ApiError::new(
@@ -424,5 +424,5 @@ pub(super) async fn cancel(
     api.calls()
         .skip_graceful_orchestration_terminations(skip)
         .await?;
-    answer(read(&api, &hub, client, id).await?.1)
+    ok_json(read(&api, &hub, client, id).await?.1)
 }

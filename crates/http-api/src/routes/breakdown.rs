@@ -9,7 +9,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::orchestrations::filter;
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::breakdown::{CauseCounts, add_other_failed_steps, add_steps};
 use crate::cause_alias::CauseAliases;
@@ -44,7 +44,7 @@ pub(super) async fn breakdown(
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
-) -> Answer<Breakdown> {
+) -> JsonResult<Breakdown> {
     let hub = api.hub(&hub)?;
     let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
     let filter = filter(&api, (&caller, &hub.name), q, parameters.root, zone)?;
@@ -59,7 +59,7 @@ pub(super) async fn breakdown(
             aliases.redact(cause);
         }
     }
-    answer(breakdown)
+    ok_json(breakdown)
 }
 
 async fn count(api: &ApiState, hub: HubId, filter: Filter) -> Result<Breakdown, ApiError> {

@@ -7,20 +7,20 @@ use longhaul_http_types::{
 };
 use longhaul_proto::admin::v1 as admin;
 
-use super::{Answer, answer, overview};
+use super::{JsonResult, ok_json, overview};
 use crate::api_error::ApiError;
 use crate::json::Body;
 use crate::state::ApiState;
 
 /// Returns the cluster's nodes, partitions and health findings, as seen by the responding node.
 #[utoipa::path(get, path = "/api/v1/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
-pub(super) async fn get(State(api): State<ApiState>) -> Answer<Cluster> {
+pub(super) async fn get(State(api): State<ApiState>) -> JsonResult<Cluster> {
     let (cluster, health) = tokio::join!(api.admin().cluster(), api.admin().health());
     let cluster = cluster?;
     // The health report may fail when the cluster has problems. The rest is still useful then.
     let health = health.unwrap_or_default();
     let meta_group = cluster.meta_group.unwrap_or_default();
-    answer(Cluster {
+    ok_json(Cluster {
         cluster_id: cluster.cluster_id,
         answered_by: cluster.answered_by,
         maybe_old: cluster.maybe_old,
@@ -41,20 +41,20 @@ pub(super) async fn get(State(api): State<ApiState>) -> Answer<Cluster> {
 
 /// Returns the state of the continuous backup.
 #[utoipa::path(get, path = "/api/v1/backup", tag = "cluster", responses((status = 200, body = BackupStatus)))]
-pub(super) async fn backup(State(api): State<ApiState>) -> Answer<BackupStatus> {
+pub(super) async fn backup(State(api): State<ApiState>) -> JsonResult<BackupStatus> {
     let status = api.admin().backup_status().await?;
-    answer(longhaul_backup::shown_status(status))
+    ok_json(longhaul_backup::shown_status(status))
 }
 
 /// Asks each partition leader to upload a new base snapshot for the continuous backup. Responds
 /// without waiting for the uploads.
 #[utoipa::path(post, path = "/api/v1/backup/bases", tag = "cluster", responses((status = 200, body = BaseRenewal)))]
-pub(super) async fn renew_bases(State(api): State<ApiState>) -> Answer<BaseRenewal> {
+pub(super) async fn renew_bases(State(api): State<ApiState>) -> JsonResult<BaseRenewal> {
     crate::audit::notes().object("renew bases", "the cluster".to_owned());
     let requested_at = api
         .renew_bases()
         .map_err(|reason| ApiError::new(ErrorCode::FailedPrecondition, reason))?;
-    answer(BaseRenewal { requested_at })
+    ok_json(BaseRenewal { requested_at })
 }
 
 #[allow(clippy::cast_precision_loss)]
@@ -128,7 +128,7 @@ pub(super) async fn transfer(
     State(api): State<ApiState>,
     Path(partition): Path<u32>,
     Body(to): Body<NodeChoice>,
-) -> Answer<NodeChoice> {
+) -> JsonResult<NodeChoice> {
     crate::audit::notes().object(
         "transfer leadership",
         format!("partition {partition} to node {}", to.node),
@@ -138,7 +138,7 @@ pub(super) async fn transfer(
         to: Some(admin::transfer_leader_request::To::Id(to.node)),
     };
     let transferred = api.admin().transfer_leader(request).await?;
-    answer(NodeChoice {
+    ok_json(NodeChoice {
         node: transferred.node,
     })
 }
@@ -151,7 +151,7 @@ pub(super) async fn set_state(
     State(api): State<ApiState>,
     Path(node): Path<u64>,
     Body(wanted): Body<NodeStateRequest>,
-) -> Answer<NodeChoice> {
+) -> JsonResult<NodeChoice> {
     crate::audit::notes().object("set state", format!("node {node} to {:?}", wanted.state));
     let state = match wanted.state {
         NodeState::Active => admin::NodeState::Active,
@@ -171,5 +171,5 @@ pub(super) async fn set_state(
         node: Some(admin::set_node_state_request::Node::Id(node)),
     };
     let set = api.admin().set_node_state(request).await?;
-    answer(NodeChoice { node: set.node })
+    ok_json(NodeChoice { node: set.node })
 }

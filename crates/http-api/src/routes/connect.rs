@@ -6,7 +6,7 @@ use longhaul_types::HubName;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::connecting::Connecting;
 use crate::json::Query;
@@ -92,7 +92,7 @@ pub(super) struct Parameters {
 pub(super) async fn connect(
     State(api): State<ApiState>,
     Query(parameters): Query<Parameters>,
-) -> Answer<Connect> {
+) -> JsonResult<Connect> {
     let grpc = &api.about().grpc;
     let is_every = matches!(grpc.host.as_str(), "0.0.0.0" | "::" | "[::]" | "*");
     let bound = if is_every { "localhost" } else { &grpc.host };
@@ -122,7 +122,7 @@ pub(super) async fn connect(
             code: fill(code, connecting, &endpoint, hub),
         }
     });
-    answer(Connect {
+    ok_json(Connect {
         connection_string: connecting.connection_string(&endpoint, &hub),
         endpoint,
         hub,

@@ -24,7 +24,7 @@ use utoipa::IntoParams;
 
 use super::instance::download;
 use super::orchestrations::input;
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::audit;
 use crate::json::{Body, OptionalBody, Query};
@@ -63,7 +63,7 @@ pub(super) async fn list(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
-) -> Answer<Page<Entity>> {
+) -> JsonResult<Page<Entity>> {
     let hub = api.hub(&hub)?;
     let begin = match (parameters.name, parameters.key) {
         (None, None) => None,
@@ -95,7 +95,7 @@ pub(super) async fn list(
         .into_iter()
         .map(|it| of_metadata(it, limit))
         .collect();
-    answer(Page { items, next })
+    ok_json(Page { items, next })
 }
 
 /// Returns one page of entities, and the cursor of the next one.
@@ -138,7 +138,7 @@ pub(super) async fn get(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<GetParameters>,
-) -> Answer<Entity> {
+) -> JsonResult<Entity> {
     let hub = api.hub(&hub)?;
     let key = InstanceKey::new(hub.id, entity_id(&id)?);
     let client = api.router().client(&key);
@@ -161,7 +161,7 @@ pub(super) async fn get(
         },
     };
     let failures = record.map(|it| it.failures).unwrap_or_default();
-    answer(of_view(&hub.name, view, &failures, api.payload_limit(&hub)))
+    ok_json(of_view(&hub.name, view, &failures, api.payload_limit(&hub)))
 }
 
 /// Downloads the state of an entity as text.
@@ -202,10 +202,10 @@ pub(super) async fn why(
     State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Why> {
+) -> JsonResult<Why> {
     let hub = api.hub(&hub)?;
     let why = why::instance(&api, &hub, entity_id(&id)?).await?;
-    answer(caller.shown(&hub.name, why))
+    ok_json(caller.shown(&hub.name, why))
 }
 
 /// Signals an entity. The entity is created if it does not exist.
@@ -216,7 +216,7 @@ pub(super) async fn signal(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(signal): Body<SignalRequest>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let hub = api.hub(&hub)?;
     let id = entity_id(&id)?;
     let input = input(signal.input, signal.input_text)?;
@@ -230,7 +230,7 @@ pub(super) async fn signal(
     api.calls()
         .signal_entity(to_hub(&hub.name, signal)?)
         .await?;
-    answer(InstanceRef {
+    ok_json(InstanceRef {
         instance_id: id.as_str().to_owned(),
     })
 }
@@ -243,14 +243,14 @@ pub(super) async fn retry(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     OptionalBody(how): OptionalBody<EntityRetryRequest>,
-) -> Answer<Retried> {
+) -> JsonResult<Retried> {
     let key = InstanceKey::new(api.hub(&hub)?.id, entity_id(&id)?);
     if how.no_hold == Some(true) {
         audit::notes().instance(retry::GIVE_UP, key.id.as_str());
-        return answer(retry::held(&api, &key, NextMismatch::Fails).await?);
+        return ok_json(retry::held(&api, &key, NextMismatch::Fails).await?);
     }
     audit::notes().instance("retry", key.id.as_str());
-    answer(retry::now(&api, &key, Timers::OfPolicies(None)).await?)
+    ok_json(retry::now(&api, &key, Timers::OfPolicies(None)).await?)
 }
 
 /// Deletes an entity, including its state and failures. A later operation creates it again. The
@@ -260,7 +260,7 @@ pub(super) async fn retry(
 pub(super) async fn delete(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<EntitiesDeleted> {
+) -> JsonResult<EntitiesDeleted> {
     let (hub, id) = (api.hub(&hub)?, entity_id(&id)?);
     let key = InstanceKey::new(hub.id, id.clone());
     let view = api.router().client(&key).entity(&key, true).await?;
@@ -273,7 +273,7 @@ pub(super) async fn delete(
     }
     match purge(&api, &hub, vec![id.as_str().to_owned()]).await? {
         0 => Err(no_entity(&hub, &id)),
-        deleted => answer(EntitiesDeleted {
+        deleted => ok_json(EntitiesDeleted {
             deleted,
             ..EntitiesDeleted::default()
         }),
@@ -288,7 +288,7 @@ pub(super) async fn delete_all(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(EntityDeletion { name, confirm }): Body<EntityDeletion>,
-) -> Answer<EntitiesDeleted> {
+) -> JsonResult<EntitiesDeleted> {
     let hub = api.hub(&hub)?;
     if name.is_empty() || name.contains('@') {
         return Err(ApiError::invalid("an entity name cannot be empty or contain @").about("name"));
@@ -318,7 +318,7 @@ pub(super) async fn delete_all(
         }
         cursor = next;
         if cursor.is_none() || Instant::now() >= until {
-            return answer(EntitiesDeleted {
+            return ok_json(EntitiesDeleted {
                 deleted,
                 locked,
                 more: cursor.is_some(),
@@ -356,7 +356,7 @@ pub(super) async fn clean(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(what): Body<CleanRequest>,
-) -> Answer<Cleaned> {
+) -> JsonResult<Cleaned> {
     let hub = api.hub(&hub)?;
     let clean = CleanEntityStorageRequest {
         continuation_token: None,
@@ -369,7 +369,7 @@ pub(super) async fn clean(
         .await?;
     let cleaned = cleaned.into_inner();
     let count = |count: i32| u64::try_from(count).unwrap_or(0);
-    answer(Cleaned {
+    ok_json(Cleaned {
         removed: count(cleaned.empty_entities_removed),
         released: count(cleaned.orphaned_locks_released),
     })

@@ -13,7 +13,7 @@ use tokio::sync::SemaphorePermit;
 use utoipa::IntoParams;
 
 use super::instance::{self, download, key};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::cursor;
 use crate::history::{self, Context};
@@ -51,7 +51,7 @@ pub(super) async fn page(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<Parameters>,
-) -> Answer<History> {
+) -> JsonResult<History> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, history) = read(&api, &hub, &key).await?;
     let path = path(&hub.name, key.id.as_str());
@@ -64,7 +64,7 @@ pub(super) fn page_of(
     history: CommittedHistory,
     path: &str,
     parameters: &Parameters,
-) -> Answer<History> {
+) -> JsonResult<History> {
     let execution_id = history.execution.as_str().to_owned();
     let restarted = parameters
         .execution_id
@@ -83,7 +83,7 @@ pub(super) fn page_of(
         false => window.range.clone().filter_map(rendered).collect(),
         true => window.range.clone().rev().filter_map(rendered).collect(),
     };
-    answer(History {
+    ok_json(History {
         execution_id,
         items,
         next: window.next.map(|next| cursor::seal(&next.to_string())),

@@ -15,7 +15,7 @@ use longhaul_proto::admin::v1 as admin;
 use longhaul_types::{HubId, HubName, RetentionAges};
 use longhaul_work_reports::streams::without_placeholders;
 
-use super::{Answer, Done, answer, overview, time_skipping};
+use super::{Done, JsonResult, ok_json, overview, time_skipping};
 use crate::api_error::ApiError;
 use crate::json::Body;
 use crate::permissions::Permitted;
@@ -28,7 +28,7 @@ const NAMED_BY_MAX: usize = 200;
 
 /// Lists the task hubs that the caller may see.
 #[utoipa::path(get, path = "/api/v1/hubs", tag = "hubs", responses((status = 200, body = HubList)))]
-pub(super) async fn list(State(api): State<ApiState>, caller: Permitted) -> Answer<HubList> {
+pub(super) async fn list(State(api): State<ApiState>, caller: Permitted) -> JsonResult<HubList> {
     let work = api.work(None).await?;
     let mut hubs = api.hubs().list();
     hubs.retain(|(_, name)| caller.sees(name.as_str()));
@@ -37,7 +37,7 @@ pub(super) async fn list(State(api): State<ApiState>, caller: Permitted) -> Answ
     let items = hubs
         .iter()
         .map(|(id, name)| hub(&api, &caller, &work, (*id, name), counts.remove(id)));
-    answer(HubList {
+    ok_json(HubList {
         items: items.collect(),
         dynamic: api.hubs().is_dynamic(),
     })
@@ -50,11 +50,11 @@ pub(super) async fn get(
     State(api): State<ApiState>,
     caller: Permitted,
     Path(name): Path<String>,
-) -> Answer<Hub> {
+) -> JsonResult<Hub> {
     let found = api.hub(&name)?;
     let work = api.work(Some(found.id)).await?;
     let counts = api.counts_of(&[found.id]).await.remove(&found.id);
-    answer(hub(
+    ok_json(hub(
         &api,
         &caller,
         &work,
@@ -71,7 +71,7 @@ pub(super) async fn change(
     caller: Permitted,
     Path(name): Path<String>,
     Body(change): Body<HubChange>,
-) -> Answer<Hub> {
+) -> JsonResult<Hub> {
     let hub = api.hub(&name)?;
     let found = name_of(&hub.name)?;
     let settings = serde_json::to_string(&change).unwrap_or_default();
@@ -203,7 +203,10 @@ fn need_management(api: &ApiState, caller: &Permitted) -> Result<(), ApiError> {
 /// Returns the orchestration, activity and entity names in use, for autocompletion.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/names", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Names)))]
-pub(super) async fn names(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Names> {
+pub(super) async fn names(
+    State(api): State<ApiState>,
+    Path(hub): Path<String>,
+) -> JsonResult<Names> {
     let hub = api.hub(&hub)?;
     let work = api.work(Some(hub.id)).await?;
     let mut known = Known::default();
@@ -250,7 +253,7 @@ pub(super) async fn names(State(api): State<ApiState>, Path(hub): Path<String>) 
         known.add(0, &view.name, view.version.as_deref());
     }
     let [orchestrations, activities, entities] = known.0.map(named);
-    answer(Names {
+    ok_json(Names {
         orchestrations,
         activities,
         entities,

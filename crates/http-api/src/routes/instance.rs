@@ -19,7 +19,7 @@ use longhaul_types::{InstanceId, Timestamp};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::allowed_actions;
 use crate::api_error::ApiError;
 use crate::attention;
@@ -71,7 +71,7 @@ pub(super) async fn get(
     State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Orchestration> {
+) -> JsonResult<Orchestration> {
     let (hub, key) = key(&api, &hub, &id)?;
     let Some(view) = api.look_up(&key).await? else {
         return Err(wrong_hub::not_found(&api, &caller, &hub, &key.id).await);
@@ -102,7 +102,7 @@ pub(super) async fn get(
     let summary = summary(&api, &view, history_events)
         .await
         .unwrap_or_default();
-    answer(Orchestration {
+    ok_json(Orchestration {
         execution_id: view.execution.as_str().to_owned(),
         input: payload(&view.input, "input"),
         output: payload(&view.output, "output"),
@@ -214,13 +214,13 @@ pub(super) async fn why(
     State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Why> {
+) -> JsonResult<Why> {
     let (hub, key) = key(&api, &hub, &id)?;
     match why::instance(&api, &hub, key.id.clone()).await {
         Err(refusal) if refusal.code() == ErrorCode::NotFound => {
             Err(wrong_hub::not_found(&api, &caller, &hub, &key.id).await)
         }
-        explained => answer(caller.shown(&hub.name, explained?)),
+        explained => ok_json(caller.shown(&hub.name, explained?)),
     }
 }
 
@@ -230,7 +230,7 @@ pub(super) async fn why(
 pub(super) async fn pending(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Pending> {
+) -> JsonResult<Pending> {
     let (hub, key) = key(&api, &hub, &id)?;
     let client = api.router().client(&key);
     let (inspection, work) = tokio::join!(client.inspect(&key), api.work(Some(hub.id)));
@@ -276,7 +276,7 @@ pub(super) async fn pending(
         }),
         Awaited::Locks { .. } => None,
     });
-    answer(Pending {
+    ok_json(Pending {
         as_of: render::time(inspection.at),
         items: turn.into_iter().chain(awaited).collect(),
         more: (inspection.more > 0).then_some(inspection.more),
@@ -359,7 +359,7 @@ pub(super) async fn children(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<ChildrenParameters>,
-) -> Answer<Page<ChildRow>> {
+) -> JsonResult<Page<ChildRow>> {
     let (hub, key) = key(&api, &hub, &id)?;
     let limit = parameters
         .limit
@@ -400,7 +400,7 @@ pub(super) async fn children(
             }
         }
     });
-    answer(Page {
+    ok_json(Page {
         items: join_all(rows).await,
         next,
     })

@@ -240,9 +240,9 @@ impl IntoResponse for Done {
 }
 
 /// The return type of most routes.
-type Answer<T> = Result<Json<T>, ApiError>;
+type JsonResult<T> = Result<Json<T>, ApiError>;
 
-fn answer<T>(value: T) -> Answer<T> {
+fn ok_json<T>(value: T) -> JsonResult<T> {
     Ok(Json(value))
 }
 

@@ -16,7 +16,7 @@ use longhaul_types::{HubId, InstanceId};
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
-use super::{Answer, answer, instance};
+use super::{JsonResult, instance, ok_json};
 use crate::api_error::ApiError;
 use crate::attention;
 use crate::caller_trace::CallerTrace;
@@ -99,7 +99,7 @@ pub(super) async fn list(
     Path(hub): Path<String>,
     RawQuery(asked): RawQuery,
     Query(parameters): Query<Parameters>,
-) -> Answer<Orchestrations> {
+) -> JsonResult<Orchestrations> {
     let hub = api.hub(&hub)?;
     let age = parameters.age.filter(|_| parameters.cursor.is_none());
     let (q, zone) = (parameters.q.as_deref(), parameters.zone.as_deref());
@@ -108,7 +108,7 @@ pub(super) async fn list(
     let lists = api.lists();
     let mut page = lists.get_for((hub.id, asked), age, found).await?;
     page.items = caller.shown(&hub.name, page.items);
-    answer(page)
+    ok_json(page)
 }
 
 async fn find(
@@ -208,7 +208,7 @@ pub(super) async fn counts(
     State(api): State<ApiState>,
     caller: Permitted,
     Path(hub): Path<String>,
-) -> Answer<Counts> {
+) -> JsonResult<Counts> {
     let id = api.hub(&hub)?.id;
     let by_status = api.counts(id).await?;
     let key = InstanceKey::new(id, InstanceId::trusted(COUNTS));
@@ -221,7 +221,7 @@ pub(super) async fn counts(
             Err(refusal) => return Err(refusal),
         };
     }
-    answer(Counts {
+    ok_json(Counts {
         by_status,
         instance,
     })

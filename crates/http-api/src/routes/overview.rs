@@ -16,7 +16,7 @@ use longhaul_types::{HubId, excerpt};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::attention;
 use crate::cause_alias::CauseAliases;
@@ -56,7 +56,7 @@ pub(super) async fn overview(
     State(api): State<ApiState>,
     caller: Permitted,
     Query(parameters): Query<Parameters>,
-) -> Answer<Overview> {
+) -> JsonResult<Overview> {
     if let Some(hub) = &parameters.hub {
         caller.need_figures(hub)?;
     }
@@ -79,7 +79,7 @@ pub(super) async fn overview(
         }
     };
     caller.hide_payloads(&mut overview, &CauseAliases::of_cluster(&api));
-    answer(overview)
+    ok_json(overview)
 }
 
 fn all_hubs(api: &ApiState) -> impl Iterator<Item = Hub> {
@@ -159,8 +159,8 @@ async fn find(api: &ApiState, hubs: Option<Vec<Hub>>, minutes: u32) -> Result<Ov
 
 /// Returns the cluster's health findings.
 #[utoipa::path(get, path = "/api/v1/health", tag = "server", responses((status = 200, body = Health)))]
-pub(super) async fn health(State(api): State<ApiState>) -> Answer<Health> {
-    answer(read_health(&api).await?)
+pub(super) async fn health(State(api): State<ApiState>) -> JsonResult<Health> {
+    ok_json(read_health(&api).await?)
 }
 
 pub(super) async fn read_health(api: &ApiState) -> Result<Health, ApiError> {

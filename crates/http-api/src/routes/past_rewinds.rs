@@ -13,7 +13,7 @@ use tokio::sync::SemaphorePermit;
 
 use super::history::{Parameters, export_of, page_of, payload_of};
 use super::instance::{self, key};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::history::{self, Context};
 use crate::json::Query;
@@ -29,7 +29,7 @@ const NAMES_MAX: usize = 50;
 pub(super) async fn list(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<PastRewinds> {
+) -> JsonResult<PastRewinds> {
     let (hub, key) = key(&api, &hub, &id)?;
     let _permit = api.budget().take().await?;
     let client = api.router().client(&key);
@@ -43,7 +43,7 @@ pub(super) async fn list(
             dropped = dropped.saturating_sub(1);
         }
     }
-    answer(PastRewinds { items, dropped })
+    ok_json(PastRewinds { items, dropped })
 }
 
 /// Returns one page of the events that a rewind removed. Their indexes count only these events.
@@ -54,7 +54,7 @@ pub(super) async fn page(
     State(api): State<ApiState>,
     Path((hub, id, number)): Path<(String, String, u32)>,
     Query(parameters): Query<Parameters>,
-) -> Answer<History> {
+) -> JsonResult<History> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, events) = read(&api, &hub, &key, number).await?;
     page_of(&api, events, &path(&hub, &key, number), &parameters)

@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 use utoipa::IntoParams;
 
 use super::overview::{MINUTES_DEFAULT, steps_of};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::json::{Body, Query};
 use crate::queues::series::{Past, unit_seconds};
@@ -47,7 +47,10 @@ impl ChangeParameters {
 /// Lists the task queues of a task hub.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/queues", tag = "queues", params(("hub" = String, Path)),
     responses((status = 200, body = Queues)))]
-pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Queues> {
+pub(super) async fn list(
+    State(api): State<ApiState>,
+    Path(hub): Path<String>,
+) -> JsonResult<Queues> {
     let hub = api.hub(&hub)?;
     let (work, queues) = (api.work(Some(hub.id)).await?, api.queues(hub.id));
     let facts = QueueFacts {
@@ -56,7 +59,7 @@ pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -
         work: &work,
     };
     let partitions = 0..u32::from(api.partition_count());
-    answer(Queues {
+    ok_json(Queues {
         as_of: api.now(),
         items: shown(&api, &facts, queues.all().map(|it| &**it).collect()).await?,
         hub_pause: queues.pause().map(queues::pause),
@@ -74,7 +77,7 @@ pub(super) async fn apply(
     Path(hub): Path<String>,
     Query(parameters): Query<ChangeParameters>,
     Body(request): Body<QueuesRequest>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let hub = api.hub(&hub)?;
     let (mode, action) = if request.dry_run {
         (Mode::DryRun, "check")
@@ -136,7 +139,7 @@ pub(super) async fn apply(
             spared,
         })
     };
-    answer(queues::change(&api, &hub, mode, decide).await?)
+    ok_json(queues::change(&api, &hub, mode, decide).await?)
 }
 
 /// Returns a task queue.
@@ -145,7 +148,7 @@ pub(super) async fn apply(
 pub(super) async fn get(
     State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
-) -> Answer<types::Queue> {
+) -> JsonResult<types::Queue> {
     let hub = api.hub(&hub)?;
     let (work, queues) = (api.work(Some(hub.id)).await?, api.queues(hub.id));
     let facts = QueueFacts {
@@ -153,7 +156,7 @@ pub(super) async fn get(
         queues: &queues,
         work: &work,
     };
-    answer(
+    ok_json(
         shown(&api, &facts, vec![find(&queues, &hub, &name)?])
             .await?
             .remove(0),
@@ -199,7 +202,7 @@ pub(super) async fn series(
     State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
     Query(SeriesParameters { minutes }): Query<SeriesParameters>,
-) -> Answer<types::QueueSeries> {
+) -> JsonResult<types::QueueSeries> {
     let hub = api.hub(&hub)?;
     let queues = api.queues(hub.id);
     let queue = find(&queues, &hub, &name)?;
@@ -210,7 +213,7 @@ pub(super) async fn series(
     // The rate of the first step needs the unit before it.
     let (step_seconds, steps) = steps_of(minutes + unit / 60);
     let past = Past::read(&api, hub.id, step_seconds, steps).await?;
-    answer(past.series(&queue.name, unit, minutes * 60 / step_seconds))
+    ok_json(past.series(&queue.name, unit, minutes * 60 / step_seconds))
 }
 
 /// Creates a task queue, or updates the settings included in the request.
@@ -222,7 +225,7 @@ pub(super) async fn set(
     Path((hub, name)): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
     Body(patch): Body<Map<String, Value>>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let (hub, name, patch) = (api.hub(&hub)?, name_of(&name)?, Value::Object(patch));
     crate::audit::notes().object("change", format!("task queue {name}: {patch}"));
     let decide = |before: &HubQueues| {
@@ -235,7 +238,7 @@ pub(super) async fn set(
             Some(settings::patched(&definition, &patch)?),
         ))
     };
-    answer(queues::change(&api, &hub, parameters.mode(), decide).await?)
+    ok_json(queues::change(&api, &hub, parameters.mode(), decide).await?)
 }
 
 /// Deletes a task queue. From then on, its work is dispatched without the queue's limits.
@@ -245,7 +248,7 @@ pub(super) async fn delete(
     State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
     Query(parameters): Query<ChangeParameters>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     change_existing(&api, path, parameters.mode(), ("delete", ""), |_| None).await
 }
 
@@ -257,7 +260,7 @@ pub(super) async fn pause(
     State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
     Body(request): Body<PauseRequest>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let pause = new_pause(&api, request)?;
     let action = |it: Definition| {
         Some(Definition {
@@ -274,7 +277,7 @@ pub(super) async fn pause(
 pub(super) async fn resume(
     State(api): State<ApiState>,
     Path(path): Path<(String, String)>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     change_existing(&api, path, Mode::Store, ("resume", ""), |it| {
         Some(Definition { pause: None, ..it })
     })
@@ -287,7 +290,7 @@ pub(super) async fn resume(
 pub(super) async fn tenants(
     State(api): State<ApiState>,
     Path((hub, name)): Path<(String, String)>,
-) -> Answer<Tenants> {
+) -> JsonResult<Tenants> {
     let hub = api.hub(&hub)?;
     let queue = find(&api.queues(hub.id), &hub, &name)?.clone();
     let _permit = api.budget().take().await?;
@@ -306,7 +309,7 @@ pub(super) async fn tenants(
             running: figures.running,
             instances: figures.instances,
         });
-    answer(Tenants {
+    ok_json(Tenants {
         items: items.collect(),
         has_more: all.len() > TENANTS_MAX,
     })
@@ -320,7 +323,7 @@ pub(super) async fn pause_hub(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(request): Body<PauseRequest>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let (hub, pause) = (api.hub(&hub)?, new_pause(&api, request)?);
     crate::audit::notes().object("pause", format!("task hub {}{}", hub.name, because(&pause)));
     let decide = |before: &HubQueues| {
@@ -329,7 +332,7 @@ pub(super) async fn pause_hub(
             ..Change::default()
         })
     };
-    answer(queues::change(&api, &hub, Mode::Store, decide).await?)
+    ok_json(queues::change(&api, &hub, Mode::Store, decide).await?)
 }
 
 /// Resumes a paused task hub.
@@ -338,7 +341,7 @@ pub(super) async fn pause_hub(
 pub(super) async fn resume_hub(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let hub = api.hub(&hub)?;
     crate::audit::notes().object("resume", format!("task hub {}", hub.name));
     let decide = |_: &HubQueues| {
@@ -347,7 +350,7 @@ pub(super) async fn resume_hub(
             ..Change::default()
         })
     };
-    answer(queues::change(&api, &hub, Mode::Store, decide).await?)
+    ok_json(queues::change(&api, &hub, Mode::Store, decide).await?)
 }
 
 async fn change_existing(
@@ -356,14 +359,14 @@ async fn change_existing(
     mode: Mode,
     (action, reason): (&'static str, &str),
     change: impl Fn(Definition) -> Option<Definition>,
-) -> Answer<QueuesChanged> {
+) -> JsonResult<QueuesChanged> {
     let hub = api.hub(&hub)?;
     crate::audit::notes().object(action, format!("task queue {name}{reason}"));
     let decide = |before: &HubQueues| {
         let queue = find(before, &hub, &name)?;
         Ok(change_of(&queue.name, change(queue.definition.clone())))
     };
-    answer(queues::change(api, &hub, mode, decide).await?)
+    ok_json(queues::change(api, &hub, mode, decide).await?)
 }
 
 fn change_of(name: &QueueName, definition: Option<Definition>) -> Change {

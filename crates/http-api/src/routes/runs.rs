@@ -10,7 +10,7 @@ use utoipa::IntoParams;
 
 use super::history::read;
 use super::instance::{key, view};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::comparison::{compare, first_difference};
 use crate::history;
@@ -29,7 +29,7 @@ const STEPS_MAX: usize = 2_000;
 pub(super) async fn steps(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Steps> {
+) -> JsonResult<Steps> {
     let (hub, key) = key(&api, &hub, &id)?;
     let (_permit, history) = read(&api, &hub, &key).await?;
     let events = Vec::from_iter(history::encoded(history.runs.clone()));
@@ -45,7 +45,7 @@ pub(super) async fn steps(
     for step in &mut steps {
         step.call = calls.get(&step.index).copied();
     }
-    answer(Steps {
+    ok_json(Steps {
         as_of: api.now(),
         execution_id: history.execution.as_str().to_owned(),
         failed_step: failed_step.map(|place| steps[place].index),
@@ -78,7 +78,7 @@ pub(super) async fn rewind_plan(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Query(parameters): Query<PlanParameters>,
-) -> Answer<RewindPlan> {
+) -> JsonResult<RewindPlan> {
     let (hub, key) = key(&api, &hub, &id)?;
     let wanted = Wanted {
         from: parameters.from,
@@ -91,7 +91,7 @@ pub(super) async fn rewind_plan(
     wanted.check(&api)?;
     view(&api, &hub, &key).await?;
     let _permit = api.budget().take().await?;
-    answer(rewinds::plan(&api, (&hub.name, &key), &wanted).await?)
+    ok_json(rewinds::plan(&api, (&hub.name, &key), &wanted).await?)
 }
 
 /// Compares the steps of two instances, to show where a slow or failed run differs from another one.
@@ -101,7 +101,7 @@ pub(super) async fn rewind_plan(
 pub(super) async fn comparison(
     State(api): State<ApiState>,
     Path((hub, id, other)): Path<(String, String, String)>,
-) -> Answer<Comparison> {
+) -> JsonResult<Comparison> {
     let (hub, left) = key(&api, &hub, &id)?;
     let (_, right) = key(&api, &hub.name, &other)?;
     if left == right {
@@ -122,7 +122,7 @@ pub(super) async fn comparison(
     let first_difference = first_difference(&steps);
     let more = steps.len().saturating_sub(STEPS_MAX);
     steps.truncate(STEPS_MAX);
-    answer(Comparison {
+    ok_json(Comparison {
         as_of: api.now(),
         left: render::row(&view_left),
         right: render::row(&view_right),

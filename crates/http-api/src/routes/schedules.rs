@@ -17,7 +17,7 @@ use longhaul_work_reports::schedules::{self, Interval, Kind, Sdk, duplicate_id, 
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::allowed_actions;
 use crate::api_error::ApiError;
 use crate::audit;
@@ -85,7 +85,7 @@ pub(super) async fn list(
     caller: Permitted,
     Path(hub): Path<String>,
     Query(parameters): Query<Parameters>,
-) -> Answer<Page<Schedule>> {
+) -> JsonResult<Page<Schedule>> {
     let listing = Listing {
         cursor: parameters.cursor,
         limit: parameters
@@ -96,7 +96,7 @@ pub(super) async fn list(
     };
     let mut page = listing::page(&api, &api.hub(&hub)?, listing).await?;
     page.items = caller.shown(&hub, page.items);
-    answer(page)
+    ok_json(page)
 }
 
 /// Returns a schedule and its most recent runs. All routes for one schedule also accept its entity
@@ -107,7 +107,7 @@ pub(super) async fn get(
     State(api): State<ApiState>,
     caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<Schedule> {
+) -> JsonResult<Schedule> {
     let hub = api.hub(&hub)?;
     let entities = lookup::entities(&api, &hub, &id).await?;
     let found = entities
@@ -121,7 +121,7 @@ pub(super) async fn get(
     }
     let _permit = api.budget().take().await?;
     schedule.runs = Some(runs::recent(&api, hub.id, stored, Extent::Detailed).await?);
-    answer(caller.shown(&hub.name, schedule))
+    ok_json(caller.shown(&hub.name, schedule))
 }
 
 /// Validates a cron expression and returns its next run times, without creating a schedule.
@@ -131,7 +131,7 @@ pub(super) async fn preview(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(parameters): Query<PreviewParameters>,
-) -> Answer<CronPreview> {
+) -> JsonResult<CronPreview> {
     api.hub(&hub)?;
     let settings = Settings::default().with(operations::cron_changes(&ScheduleRequest {
         orchestration: Some("any".to_owned()),
@@ -149,7 +149,7 @@ pub(super) async fn preview(
         .unwrap_or(schedule::UPCOMING)
         .clamp(1, PREVIEW_MAX);
     let upcoming = Vec::from_iter(settings.due_after(&expression, now).take(count));
-    answer(CronPreview {
+    ok_json(CronPreview {
         description: expression.describe(),
         time_zone: settings.time_zone,
         upcoming_local: upcoming.iter().map(|it| expression.local(*it)).collect(),
@@ -243,7 +243,7 @@ pub(super) async fn run(
     State(api): State<ApiState>,
     trace: CallerTrace,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<InstanceRef> {
+) -> JsonResult<InstanceRef> {
     let hub = api.hub(&hub)?;
     let entity = lookup::target(&api, &hub, &id).await?;
     let start = CreateInstanceRequest {
@@ -263,7 +263,7 @@ pub(super) async fn run(
             "a schedule was not told of a manual run, so its next run may overlap it"
         );
     }
-    answer(InstanceRef { instance_id })
+    ok_json(InstanceRef { instance_id })
 }
 
 /// Runs the past due times of a cron schedule in a range, with the schedule's current settings. Leaves out due times whose
@@ -275,9 +275,9 @@ pub(super) async fn backfill(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
     Body(request): Body<BackfillRequest>,
-) -> Answer<Backfilled> {
+) -> JsonResult<Backfilled> {
     let hub = api.hub(&hub)?;
-    answer(schedule::backfill::queue(&api, &hub, &id, &request).await?)
+    ok_json(schedule::backfill::queue(&api, &hub, &id, &request).await?)
 }
 
 /// Cancels the runs of backfills that have not started. The schedule lists them as skipped.

@@ -7,7 +7,7 @@ use longhaul_http_types::{ClockAdvance, ErrorCode, HubClock, Phrase, phrase};
 use longhaul_partition::{AdvanceError, Obstacle, Pace, TimeSkipping, WaitFor};
 use longhaul_types::duration;
 
-use super::{Answer, Done, answer, instance};
+use super::{Done, JsonResult, instance, ok_json};
 use crate::api_error::ApiError;
 use crate::json::Body;
 use crate::render;
@@ -24,7 +24,7 @@ pub(super) async fn advance(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Body(request): Body<ClockAdvance>,
-) -> Answer<HubClock> {
+) -> JsonResult<HubClock> {
     let hub = api.hub(&hub)?;
     let by = parse(&request.by, "by")?;
     let limit = request.timeout.as_deref().map(|it| parse(it, "timeout"));
@@ -46,7 +46,7 @@ pub(super) async fn advance(
     let before = skipping.offset(hub.id);
     let advancing = tokio::time::timeout(limit, skipping.advance(hub.id, by, pace));
     match until_stopped(&api, advancing).await? {
-        Ok(Ok(offset)) => answer(clock(&api, offset)),
+        Ok(Ok(offset)) => ok_json(clock(&api, offset)),
         Ok(Err(error @ AdvanceError::TooFar)) => Err(ApiError::invalid(error.to_string())
             .about("by")
             .hint("use a shorter duration, or another task hub")),

@@ -8,7 +8,7 @@ use longhaul_http_types::Versions;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::json::Query;
 use crate::state::ApiState;
@@ -33,7 +33,7 @@ pub(super) async fn list(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
     Query(Parameters { name }): Query<Parameters>,
-) -> Answer<Versions> {
+) -> JsonResult<Versions> {
     let (hub, name) = (api.hub(&hub)?.id, name.as_deref());
     if name == Some("") {
         let refusal = ApiError::invalid("the name is empty").about("name");
@@ -48,5 +48,5 @@ pub(super) async fn list(
     let counts = join_all(counts).await;
     drop(permit);
     let work = api.work(Some(hub)).await?;
-    answer(versions::summarize(counts, &work, name, as_of))
+    ok_json(versions::summarize(counts, &work, name, as_of))
 }

@@ -11,7 +11,7 @@ use longhaul_work_reports::streams::accepts;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
 use crate::json::Query;
 use crate::render;
@@ -23,11 +23,11 @@ use crate::state::ApiState;
 pub(super) async fn backlog(
     State(api): State<ApiState>,
     Path(hub): Path<String>,
-) -> Answer<Backlog> {
+) -> JsonResult<Backlog> {
     let hub = api.hub(&hub)?;
     let work = api.work(Some(hub.id)).await?;
     let partitions = 0..u32::from(api.partition_count());
-    answer(Backlog {
+    ok_json(Backlog {
         as_of: api.now(),
         items: work
             .waiting
@@ -72,7 +72,7 @@ pub(super) async fn load(
         unversioned,
     }): Query<LoadParameters>,
     Query(mut others): Query<BTreeMap<String, String>>,
-) -> Answer<Load> {
+) -> JsonResult<Load> {
     let hub = api.hub(&hub)?;
     let kind = kind.map(render::kind_to_engine);
     let version = selected_version(kind, version.as_deref(), unversioned == Some(true));
@@ -92,7 +92,7 @@ pub(super) async fn load(
         )
     })?;
     others.retain(|name, _| !LoadParameters::NAMES.contains(&name.as_str()));
-    answer(Load {
+    ok_json(Load {
         ignored_parameters: others.into_keys().collect(),
         ..load
     })

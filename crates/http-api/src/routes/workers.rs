@@ -15,7 +15,7 @@ use longhaul_types::NodeId;
 use longhaul_work_reports::streams::{label, without_placeholders};
 
 use super::overview::{failing_name, steps_of};
-use super::{Answer, answer};
+use super::{JsonResult, ok_json};
 use crate::render;
 use crate::state::{ApiState, Hub};
 
@@ -28,11 +28,14 @@ const STREAMS_MAX: usize = 16;
 /// Lists the workers of a task hub, on all nodes.
 #[utoipa::path(get, path = "/api/v1/hubs/{hub}/workers", tag = "hubs", params(("hub" = String, Path)),
     responses((status = 200, body = Workers)))]
-pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -> Answer<Workers> {
+pub(super) async fn list(
+    State(api): State<ApiState>,
+    Path(hub): Path<String>,
+) -> JsonResult<Workers> {
     let hub = api.hub(&hub)?;
     let (work, facts) = tokio::join!(api.work(Some(hub.id)), Facts::read(&api, &hub));
     let work = work?;
-    answer(Workers {
+    ok_json(Workers {
         as_of: api.now(),
         items: work.streams.iter().map(|it| facts.worker(it)).collect(),
         unreachable_nodes: work.silent_nodes.clone(),
@@ -46,7 +49,7 @@ pub(super) async fn list(State(api): State<ApiState>, Path(hub): Path<String>) -
 pub(super) async fn get(
     State(api): State<ApiState>,
     Path((hub, id)): Path<(String, String)>,
-) -> Answer<WorkerDetails> {
+) -> JsonResult<WorkerDetails> {
     let hub = api.hub(&hub)?;
     let (work, mut facts) = tokio::join!(api.work(Some(hub.id)), Facts::read(&api, &hub));
     let work = work?;
@@ -76,7 +79,7 @@ pub(super) async fn get(
         });
         items.collect()
     });
-    answer(WorkerDetails {
+    ok_json(WorkerDetails {
         as_of: api.now(),
         streams: streams.iter().map(|it| facts.worker(it)).collect(),
         running,

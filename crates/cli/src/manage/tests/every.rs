@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::server::FakeApi;
 use super::{answered, instance, row, typed};
-use crate::session::Answers;
+use crate::session::ReadLine;
 
 /// Returns the commands that only read, each with a response of the API and the name of the item in it.
 pub(super) fn looks() -> Vec<(&'static str, Value, &'static str)> {
@@ -288,8 +288,8 @@ async fn an_incomplete_list_is_reported_on_standard_error() {
 
 #[tokio::test]
 async fn a_terminal_is_asked_for_confirmation_unless_the_format_is_for_programs() {
-    let hub: Answers = || Ok("default\n".to_owned());
-    let nothing: Answers = || Ok(String::new());
+    let hub: ReadLine = || Ok("default\n".to_owned());
+    let nothing: ReadLine = || Ok(String::new());
     let plan = json!({ "matches": 2, "complete": true, "eligible": 2, "sample": [], "terms": [] });
     let looks = looks();
     let job = looks.iter().find(|(line, _, _)| *line == "batch get b1");

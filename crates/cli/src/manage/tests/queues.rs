@@ -11,7 +11,7 @@ fn deleted() -> Value {
 
 #[tokio::test]
 async fn a_user_is_asked_before_paused_work_goes() {
-    let (yes, no): (Answers, Answers) = (|| Ok("y".to_owned()), || Ok(String::new()));
+    let (yes, no): (ReadLine, ReadLine) = (|| Ok("y".to_owned()), || Ok(String::new()));
     let requests = [
         format!("{REQUEST}?keepPauses=true {{}}"),
         format!("{REQUEST}?keepPauses=false {{}}"),

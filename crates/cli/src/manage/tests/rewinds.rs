@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::server::FakeApi;
 use super::{answered, typed};
-use crate::session::Answers;
+use crate::session::ReadLine;
 
 const PATH: &str = "/api/v1/hubs/default/orchestrations/a/rewind";
 
@@ -81,7 +81,7 @@ async fn only_a_confirmed_rewind_goes_ahead_without_its_plan() {
 
 #[tokio::test]
 async fn a_rewind_that_starts_sub_orchestrations_over_needs_a_confirmation() {
-    let cases: [(&[&str], Option<Answers>, _); 4] = [
+    let cases: [(&[&str], Option<ReadLine>, _); 4] = [
         (&[], None, None),
         (&[], Some(|| Ok("n\n".to_owned())), None),
         (

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::server::FakeApi;
 use super::{answered, instance, typed};
-use crate::session::Answers;
+use crate::session::ReadLine;
 
 #[tokio::test]
 async fn each_start_and_end_is_printed_once_in_order() {
@@ -55,8 +55,8 @@ async fn each_start_and_end_is_printed_once_in_order() {
 
 #[tokio::test]
 async fn a_second_run_of_an_instance_that_has_not_ended_needs_consent() {
-    let yes: Answers = || Ok("y\n".to_owned());
-    let no: Answers = || Ok("\n".to_owned());
+    let yes: ReadLine = || Ok("y\n".to_owned());
+    let no: ReadLine = || Ok("\n".to_owned());
     for (status, answers, code, requests) in [
         ("Completed", Some(no), 0, 2),
         ("Running", Some(no), 5, 1),

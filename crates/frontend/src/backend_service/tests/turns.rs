@@ -123,8 +123,8 @@ async fn parts_are_committed_as_one() {
     node.stop().await;
 }
 
-type Answer = CompleteOrchestrationWorkItemRequest;
-type Spoil = fn(&mut Answer);
+type TurnCompletion = CompleteOrchestrationWorkItemRequest;
+type Spoil = fn(&mut TurnCompletion);
 
 const PAYLOAD_BYTES_MAX: usize = 100;
 
@@ -142,7 +142,7 @@ fn sent(target: &str, event_type: EventType) -> OrchestratorMessage {
     }
 }
 
-fn large_task(answer: &mut Answer) {
+fn large_task(answer: &mut TurnCompletion) {
     answer.new_tasks.push(event(
         1,
         EventType::TaskScheduled(TaskScheduledEvent {
@@ -153,7 +153,7 @@ fn large_task(answer: &mut Answer) {
     ));
 }
 
-fn large_child(answer: &mut Answer) {
+fn large_child(answer: &mut TurnCompletion) {
     let started = EventType::ExecutionStarted(ExecutionStartedEvent {
         name: "Child".to_owned(),
         input: too_large(),
@@ -162,7 +162,7 @@ fn large_child(answer: &mut Answer) {
     answer.new_messages.push(sent("child", started));
 }
 
-fn event_to_an_entity(answer: &mut Answer) {
+fn event_to_an_entity(answer: &mut TurnCompletion) {
     let raised = EventType::EventRaised(EventRaisedEvent {
         name: "Paid".to_owned(),
         input: None,
@@ -170,7 +170,7 @@ fn event_to_an_entity(answer: &mut Answer) {
     answer.new_messages.push(sent("@counter@a", raised));
 }
 
-fn large_output(answer: &mut Answer) {
+fn large_output(answer: &mut TurnCompletion) {
     let completed = EventType::ExecutionCompleted(ExecutionCompletedEvent {
         orchestration_status: OrchestrationStatus::Completed as i32,
         result: too_large(),
@@ -180,7 +180,7 @@ fn large_output(answer: &mut Answer) {
     answer.runtime_status = OrchestrationStatus::Completed as i32;
 }
 
-fn large_next_input(answer: &mut Answer) {
+fn large_next_input(answer: &mut TurnCompletion) {
     let started = EventType::ExecutionStarted(ExecutionStartedEvent {
         name: "Order".to_owned(),
         input: too_large(),

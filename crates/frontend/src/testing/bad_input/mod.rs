@@ -24,7 +24,7 @@ use http_body_util::Full;
 use tonic::Code;
 
 use crate::rpc::Rpc;
-use crate::testing::{Answered, Connection, Node};
+use crate::testing::{CallResponse, Connection, Node};
 use crate::validation::Outcome;
 use crate::validation::fields::ALL;
 use crate::validation::rules::Rule;
@@ -51,7 +51,7 @@ enum Expected {
 
 impl Expected {
     /// Describes how the result differs from the expected one; `None` if it does not.
-    fn difference(&self, answered: &Answered) -> Option<String> {
+    fn difference(&self, answered: &CallResponse) -> Option<String> {
         let fits = match self {
             Self::Refused(code, parts) => answered.status.as_ref().is_some_and(|status| {
                 status.code() == *code && parts.iter().all(|part| status.message().contains(part))
