@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use clap::{Args, ValueEnum};
 use longhaul_bench::{
-    load::{Errors, Figures, Load, Pace, Run, Scenario, Usage, drive},
+    load::{Errors, Load, Measurements, Pace, Run, Scenario, Usage, drive},
     orchestrators::Plan,
     output::{self, Measured, Output, Rows},
     servers::{ScratchArgs, ScratchServer},
@@ -136,7 +136,7 @@ pub(crate) async fn start_worker(
 }
 
 /// Runs `count` hello5 orchestrations, one after the other.
-async fn run_alone(server: &ScratchServer, count: u64) -> anyhow::Result<Figures> {
+async fn run_alone(server: &ScratchServer, count: u64) -> anyhow::Result<Measurements> {
     run_hello5(std::slice::from_ref(server), NonZeroUsize::MIN, count).await
 }
 
@@ -145,7 +145,7 @@ pub(crate) async fn run_hello5(
     servers: &[ScratchServer],
     at_a_time: NonZeroUsize,
     count: u64,
-) -> anyhow::Result<Figures> {
+) -> anyhow::Result<Measurements> {
     let mut clients = Vec::new();
     for server in servers {
         clients.push(Client::connect(&server.endpoint()?).await?.into());
@@ -163,7 +163,7 @@ pub(crate) async fn run_hello5(
     };
     let readings = drive(load, || run.runner(), || Usage::read(process, None)).await;
     check(&Errors::of(&readings.counts))?;
-    Ok(Figures::of(&readings))
+    Ok(Measurements::of(&readings))
 }
 
 fn check(errors: &Errors) -> anyhow::Result<()> {

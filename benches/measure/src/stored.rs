@@ -33,7 +33,7 @@ use dashboards::Dashboards;
 use gets::Gets;
 use longhaul_bench::{
     load::{
-        Figures, Load, Pace, Run, Scenario, Units, Usage, Window, drive, positive_rate,
+        Load, Measurements, Pace, Run, Scenario, Units, Usage, Window, drive, positive_rate,
         threads_default,
     },
     orchestrators::{self, Plan},
@@ -293,7 +293,7 @@ impl<'a> Bench<'a> {
         let (pages, gets) = queries?;
         let unit = first.plus(self.units.measure().await?);
         Ok(Phase::of(
-            &Figures::of(&readings),
+            &Measurements::of(&readings),
             unit.report(),
             pages,
             gets,

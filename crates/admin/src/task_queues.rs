@@ -8,7 +8,7 @@ use longhaul_cluster::catalog::{Catalog, Hub};
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_limiter::{Pause, QUEUE_TAG, SILENCE_MAX, Status};
 use longhaul_node::findings::{FindingKind, finding};
-use longhaul_partition::{LimiterFigures, TaskQueueFigures, limiter_hash};
+use longhaul_partition::{LimiterStats, PartitionQueueStats, limiter_hash};
 use longhaul_proto::admin::v1 as wire;
 use longhaul_types::PartitionMap;
 use wire::Severity;
@@ -23,7 +23,11 @@ const LIMITER_GAP_MAX: Duration = Duration::from_secs(5);
 const HOLDERS_MAX: usize = 3;
 
 /// Adds the numbers of a partition.
-pub(super) fn add_partition(work: &mut wire::Work, figures: TaskQueueFigures, map: &PartitionMap) {
+pub(super) fn add_partition(
+    work: &mut wire::Work,
+    figures: PartitionQueueStats,
+    map: &PartitionMap,
+) {
     let queues = figures
         .queues
         .into_iter()
@@ -55,7 +59,7 @@ pub(super) fn add_partition(work: &mut wire::Work, figures: TaskQueueFigures, ma
     );
 }
 
-fn limiter(figures: LimiterFigures, map: &PartitionMap) -> wire::Limiter {
+fn limiter(figures: LimiterStats, map: &PartitionMap) -> wire::Limiter {
     let is_unheard = |range| figures.unheard.iter().any(|it| it.covers(range));
     let status = |Status { held_by, room }| wire::QueueStatus {
         held_by: held_by

@@ -37,7 +37,7 @@ use longhaul_process::Process;
 pub use args::RunArgs;
 pub use args::{connections_for, positive_rate, threads_default, worker_slots_for};
 pub use counts::{Counts, Failure, Recorder};
-pub use figures::{Done, Errors, Figures, Latency, Usage};
+pub use figures::{Done, Errors, Latency, Measurements, Usage};
 pub use pace::Pace;
 pub use runners::{Load, Readings, drive};
 pub use scenario::{Run, Scenario, called, run_prefix};
@@ -165,7 +165,7 @@ async fn measure(args: &RunArgs, target: &Target) -> anyhow::Result<Report> {
         args,
         target,
         rss_before,
-        &Figures::of(&readings),
+        &Measurements::of(&readings),
         entities,
         unit.report(),
         details,

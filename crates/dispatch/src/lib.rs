@@ -93,7 +93,7 @@ pub use report::stats::{
 };
 pub use report::{
     Backlog, HeldWork, Holders, ItemLocation, ItemStatus, MismatchHold, Orphans, OverdueClass,
-    QueueFigures, Recorder, RunningItem, Source, StuckWork, TenantFigures, UnreadSource,
+    Recorder, RunningItem, Source, StuckWork, TaskQueueStats, TenantStats, UnreadSource,
     UnreadTenants,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use longhaul_dispatch::WorkKind;
-use longhaul_partition::{Figures, Partition, Partitions};
+use longhaul_partition::{Partition, PartitionStats, Partitions};
 use longhaul_replication::Progress;
 use longhaul_wal::Wal;
 use metrics::{Gauge, gauge};
@@ -30,7 +30,7 @@ type PartitionGauge = (&'static str, fn(&Replica) -> u64);
 /// Figures of the replica on this node; all zero if there is none.
 #[derive(Default)]
 struct Replica {
-    figures: Figures,
+    figures: PartitionStats,
     progress: Progress,
     file_bytes: u64,
     is_splitting: bool,

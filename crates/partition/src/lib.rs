@@ -73,11 +73,11 @@ pub use leases::{ActivityLease, BatchLease, TurnLease};
 pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances, Running};
 pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
-pub use partition::{ActivityResult, CommittedHistory, Figures, Partition};
+pub use partition::{ActivityResult, CommittedHistory, Partition, PartitionStats};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use retention::{IsSelected, Keeper};
 pub use task_queues::{
-    Definitions, LimiterFigures, LimiterTransport, TaskQueueFigures, TaskQueues, limiter_hash,
+    Definitions, LimiterStats, LimiterTransport, PartitionQueueStats, TaskQueues, limiter_hash,
 };
 pub use time_skipping::{
     AdvanceError, ClockRequest, ClockStatus, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,

@@ -643,12 +643,12 @@ impl Partition {
 
     /// Returns numbers for the dashboard and metrics.
     #[must_use]
-    pub fn figures(&self) -> Figures {
+    pub fn figures(&self) -> PartitionStats {
         let core = self.shared.core.lock();
         let stats = core.tables.statistics();
         let leader = core.leader.as_ref();
         let oldest = leader.and_then(|it| it.outbox.values().min());
-        Figures {
+        PartitionStats {
             leads: leader.is_some(),
             resident_instances: stats.resident_instances as u64,
             resident_bytes: stats.resident_bytes as u64,
@@ -688,7 +688,7 @@ fn history_after(context: &TurnContext, turn: &CompleteTurn) -> (u64, u64) {
 
 /// Numbers of a partition for the dashboard and metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct PartitionStats {
     /// Whether this replica leads.
     pub leads: bool,
     /// Number of instances in memory.

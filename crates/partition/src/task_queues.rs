@@ -17,13 +17,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
-use longhaul_dispatch::{Orphans, QueueFigures, TenantFigures, UnreadTenants, report};
+use longhaul_dispatch::{Orphans, TaskQueueStats, TenantStats, UnreadTenants, report};
 use longhaul_limiter::{Account, Answer, HubQueues, QueueName, Report, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
 pub use longhaul_waiting::Definitions;
 use tokio::sync::watch;
 
-pub use self::limiters::LimiterFigures;
+pub use self::limiters::LimiterStats;
 use crate::errors::ReadError;
 use crate::partition::Partition;
 
@@ -49,13 +49,13 @@ pub struct TaskQueues {
 
 /// The numbers of the task queues in a partition.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct TaskQueueFigures {
+pub struct PartitionQueueStats {
     /// The task queues that have work here.
-    pub queues: BTreeMap<(HubId, QueueName), QueueFigures>,
+    pub queues: BTreeMap<(HubId, QueueName), TaskQueueStats>,
     /// Those among them with items that have outlived their instances.
     pub orphans: BTreeMap<(HubId, QueueName), Orphans>,
     /// The limiters that run here.
-    pub limiters: Vec<LimiterFigures>,
+    pub limiters: Vec<LimiterStats>,
     /// Recent values of the tag for task queues that have named none.
     pub unknown: Vec<(HubId, String)>,
 }
@@ -129,13 +129,13 @@ impl Partition {
 
     /// Returns the numbers of the task queues of one hub or of all; `None` if another replica leads.
     #[must_use]
-    pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<TaskQueueFigures> {
+    pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<PartitionQueueStats> {
         let now = self.shared.now();
         let (hanging_after, here) = (self.shared.config.patience.hanging, self.group.node());
         let mut figures = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now.at);
             let unknown = report::unknown_queues(&leader.dispatcher);
-            Ok(TaskQueueFigures {
+            Ok(PartitionQueueStats {
                 unknown: unknown
                     .filter(|(of, _)| hub.is_none_or(|it| it == *of))
                     .collect(),
@@ -166,7 +166,7 @@ impl Partition {
         hub: HubId,
         queue: &str,
         only: Option<&str>,
-    ) -> Result<BTreeMap<Tenant, TenantFigures>, ReadError> {
+    ) -> Result<BTreeMap<Tenant, TenantStats>, ReadError> {
         let figures = self.shared.with_leader(|leader, _, _| {
             let dispatcher = &leader.dispatcher;
             Ok((

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use longhaul_bench::{
     empty_call,
-    load::{Errors, Figures, Latency},
+    load::{Errors, Latency, Measurements},
     output::{Measured, Rows, mebibytes, or_dash, or_missing, ratio},
 };
 use serde::Serialize;
@@ -124,7 +124,7 @@ struct CallChange {
 
 impl Phase {
     pub(super) fn of(
-        figures: &Figures,
+        figures: &Measurements,
         empty_call: Option<empty_call::Report>,
         pages: Option<Calls>,
         gets: Option<Calls>,
@@ -430,7 +430,7 @@ mod tests {
     }
 
     fn phase(per_s: f64, cpu_us: f64, pages: Option<Calls>) -> Phase {
-        let figures = Figures {
+        let figures = Measurements {
             elapsed: Duration::from_secs(1),
             completed: per_s as u64,
             latency: latency(2.0, 8.0),

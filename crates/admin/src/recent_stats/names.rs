@@ -50,7 +50,7 @@ impl EndedCounts {
     ) -> OrchestrationNames {
         let from = slot(now).saturating_sub(window.as_secs().div_ceil(SLOT_SECONDS));
         let is_wanted = |(of, _): &CountedName| hub.is_none_or(|hub| hub == *of);
-        let mut all = Figures::default();
+        let mut all = StatsByName::default();
         for (name, count) in running.into_iter().filter(|(name, _)| is_wanted(name)) {
             all.0.entry(name).or_default().0 = count;
         }
@@ -68,9 +68,9 @@ impl EndedCounts {
 
 /// The number of running instances and the statistics of the ended ones, by name.
 #[derive(Default)]
-struct Figures(BTreeMap<CountedName, (u64, NameStats)>);
+struct StatsByName(BTreeMap<CountedName, (u64, NameStats)>);
 
-impl Figures {
+impl StatsByName {
     fn into_wire(self) -> OrchestrationNames {
         let names = self.0.into_iter().map(|((hub, name), (running, stats))| {
             let durations = stats
@@ -100,7 +100,7 @@ impl Figures {
 pub(crate) fn merge(
     nodes: impl IntoIterator<Item = Option<OrchestrationNames>>,
 ) -> Option<OrchestrationNames> {
-    let mut all = Figures::default();
+    let mut all = StatsByName::default();
     for node in nodes {
         for more in node?.names {
             let name = (HubId(more.hub_id), more.name.map(Into::into));

@@ -25,14 +25,14 @@ pub(super) struct Ring {
 
 struct Step {
     number: u64,
-    hubs: BTreeMap<HubId, Figures>,
+    hubs: BTreeMap<HubId, StepStats>,
     /// Only those that had work.
     queues: BTreeMap<(HubId, Arc<str>), QueueStep>,
 }
 
 /// The events in a hub during a step, and its state at the end of the step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Figures {
+struct StepStats {
     created: u64,
     completed: u64,
     failed: u64,
@@ -105,7 +105,7 @@ impl Ring {
         }
         // If the clock was set back, the events count for the last step.
         let step = self.steps.back_mut().expect("just made sure");
-        step.hubs.values_mut().for_each(Figures::forget_moment);
+        step.hubs.values_mut().for_each(StepStats::forget_moment);
         for (hub, stats) in &stats.hubs {
             step.of(*hub).add(stats);
         }
@@ -173,7 +173,7 @@ impl Step {
         }
     }
 
-    fn of(&mut self, hub: HubId) -> &mut Figures {
+    fn of(&mut self, hub: HubId) -> &mut StepStats {
         let has_room = self.hubs.len() < SINGLE_HUBS_MAX || self.hubs.contains_key(&hub);
         let hub = if has_room { hub } else { OTHERS };
         self.hubs.entry(hub).or_default()
@@ -193,7 +193,7 @@ impl Step {
     }
 }
 
-impl Figures {
+impl StepStats {
     /// Resets the state, which is recorded anew with every addition to a step.
     fn forget_moment(&mut self) {
         (self.queued, self.parked) = (0, 0);

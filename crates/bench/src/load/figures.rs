@@ -33,7 +33,7 @@ impl Usage {
 
 /// Measurements over the measured window.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Measurements {
     /// The length of the window.
     pub elapsed: Duration,
     /// Orchestrations that completed within the window.
@@ -93,7 +93,7 @@ pub struct Errors {
     pub by_kind: BTreeMap<String, u64>,
 }
 
-impl Figures {
+impl Measurements {
     /// Computes the measurements between two readings.
     pub fn of(readings: &Readings<Usage>) -> Self {
         let Readings {
@@ -231,7 +231,7 @@ mod tests {
             ),
             elapsed: Duration::from_secs(2),
         };
-        let figures = Figures::of(&readings);
+        let figures = Measurements::of(&readings);
         let done = Done {
             actions: 9,
             batches: 2,
@@ -247,7 +247,7 @@ mod tests {
     fn nothing_done_is_not_clean_and_neither_is_a_failure() {
         let figures = |recorder: Recorder| {
             let none = usage(0, Totals::default());
-            Figures::of(&Readings {
+            Measurements::of(&Readings {
                 counts: recorder.finish(0),
                 before: none,
                 after: none,

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::{
     args::RunArgs,
     entities::Settled,
-    figures::{Errors, Figures, Latency},
+    figures::{Errors, Latency, Measurements},
     node_cost::NodeCost,
     timeline::Interval,
 };
@@ -80,7 +80,7 @@ impl Report {
         args: &RunArgs,
         target: &Target,
         rss_before_bytes: Option<u64>,
-        figures: &Figures,
+        figures: &Measurements,
         entities: Option<Settled>,
         empty_call: Option<empty_call::Report>,
         details: Details,

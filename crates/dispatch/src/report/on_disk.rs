@@ -9,7 +9,7 @@ use longhaul_types::{HubId, WorkKind};
 use longhaul_waiting::{ClassId, Group, Index, Presence, RowClass};
 
 use crate::paging::presence;
-use crate::{Class, Dispatcher, FlowControl, Item, TenantFigures};
+use crate::{Class, Dispatcher, FlowControl, Item, TenantStats};
 
 /// The items of one class that wait only on disk.
 pub(crate) struct UnreadWork<'a> {
@@ -106,14 +106,14 @@ impl UnreadTenants {
     /// [`TableFault`] if the store is broken.
     pub fn add_to(
         self,
-        all: &mut BTreeMap<Tenant, TenantFigures>,
+        all: &mut BTreeMap<Tenant, TenantStats>,
         only: Option<&Tenant>,
     ) -> Result<(), TableFault> {
         let mut add = |tenant: Tenant, items: u64| {
             if items > 0 && only.is_none_or(|it| *it == tenant) {
                 all.entry(tenant).or_default().waiting += items;
             }
-            TenantFigures::drop_smallest(all);
+            TenantStats::drop_smallest(all);
         };
         add(Tenant::default(), self.without_tenant);
         for (class, known) in &self.classes {

@@ -25,7 +25,7 @@ const UNKNOWN_TAG_AGE_MAX: Duration = Duration::from_secs(600);
 
 /// The numbers of a task queue.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct QueueFigures {
+pub struct TaskQueueStats {
     /// Items that wait for the limits or for a worker.
     pub waiting: u64,
     /// Since when the oldest of them has waited.
@@ -44,7 +44,7 @@ pub struct QueueFigures {
 
 /// The numbers of a tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TenantFigures {
+pub struct TenantStats {
     /// Items that wait.
     pub waiting: u64,
     /// Activities and batches at workers.
@@ -53,7 +53,7 @@ pub struct TenantFigures {
     pub instances: u64,
 }
 
-impl TenantFigures {
+impl TenantStats {
     /// Adds up the numbers of several partitions by tenant.
     pub fn add_up(parts: impl Iterator<Item = (Tenant, Self)>) -> BTreeMap<Tenant, Self> {
         let mut all: BTreeMap<Tenant, Self> = BTreeMap::new();
@@ -80,11 +80,11 @@ impl TenantFigures {
 pub fn queue_figures(
     dispatcher: &Dispatcher,
     only: Option<HubId>,
-) -> BTreeMap<(HubId, QueueName), QueueFigures> {
-    let mut all: BTreeMap<_, QueueFigures> = BTreeMap::new();
+) -> BTreeMap<(HubId, QueueName), TaskQueueStats> {
+    let mut all: BTreeMap<_, TaskQueueStats> = BTreeMap::new();
     let is_wanted = |hub: &HubId| only.is_none_or(|it| it == *hub);
     let mut add_waiting = |hub, queue: &QueueName, items: usize, since: Option<i64>| {
-        let figures: &mut QueueFigures = all.entry((hub, queue.clone())).or_default();
+        let figures: &mut TaskQueueStats = all.entry((hub, queue.clone())).or_default();
         figures.waiting += items as u64;
         let since = since.map(|seconds| Timestamp { seconds, nanos: 0 });
         figures.oldest = figures.oldest.into_iter().chain(since).min();
@@ -138,12 +138,12 @@ pub fn tenant_figures(
     hub: HubId,
     queue: &str,
     only: Option<&str>,
-) -> BTreeMap<Tenant, TenantFigures> {
-    let mut all: BTreeMap<Tenant, TenantFigures> = BTreeMap::new();
+) -> BTreeMap<Tenant, TenantStats> {
+    let mut all: BTreeMap<Tenant, TenantStats> = BTreeMap::new();
     let Some(limited) = dispatcher.flow_control.hubs().get(&hub) else {
         return all;
     };
-    let mut count = |tenant: &Tenant, number: fn(&mut TenantFigures) -> &mut u64| {
+    let mut count = |tenant: &Tenant, number: fn(&mut TenantStats) -> &mut u64| {
         if only.is_none_or(|it| it == &**tenant) {
             *number(all.entry(tenant.clone()).or_default()) += 1;
         }
@@ -162,7 +162,7 @@ pub fn tenant_figures(
     let holders = limited.gate.holders();
     for (account, instances) in holders.accounts_in(queue, only) {
         all.entry(account.tenant).or_default().instances += u64::from(instances);
-        TenantFigures::drop_smallest(&mut all);
+        TenantStats::drop_smallest(&mut all);
     }
     all
 }

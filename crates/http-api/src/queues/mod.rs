@@ -8,7 +8,7 @@ pub(crate) mod settings;
 mod size;
 
 use futures::future::try_join_all;
-use longhaul_dispatch::{StreamAddress, TenantFigures};
+use longhaul_dispatch::{StreamAddress, TenantStats};
 use longhaul_http_types::{self as types, Time};
 use longhaul_limiter::{HubQueues, Need, Pause, Queue, Tenant};
 use longhaul_proto::admin::v1 as admin;
@@ -112,10 +112,10 @@ pub(crate) async fn tenants(
     hub: HubId,
     queue: &str,
     only: Option<&str>,
-) -> Result<Vec<(Tenant, TenantFigures)>, ApiError> {
+) -> Result<Vec<(Tenant, TenantStats)>, ApiError> {
     let partitions = api.router().all();
     let parts = try_join_all(partitions.iter().map(|it| it.tenants(hub, queue, only))).await?;
-    Ok(TenantFigures::add_up(parts.into_iter().flatten())
+    Ok(TenantStats::add_up(parts.into_iter().flatten())
         .into_iter()
         .collect())
 }

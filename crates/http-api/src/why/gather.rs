@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
-use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::TenantStats;
 use longhaul_dispatch::deadlocks::Scope;
 use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::history::progress::Progress;
@@ -410,7 +410,7 @@ async fn tenants(
     api: &ApiState,
     (hub, queues): (HubId, &HubQueues),
     inspection: &Inspection,
-) -> BTreeMap<Account, TenantFigures> {
+) -> BTreeMap<Account, TenantStats> {
     let accounts = holds(inspection).into_iter().map(|it| &it.account);
     let accounts: BTreeSet<&Account> = accounts
         .filter(|it| {

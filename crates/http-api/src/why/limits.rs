@@ -2,7 +2,7 @@
 
 pub(super) mod holders;
 
-use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::TenantStats;
 use longhaul_dispatch::deadlocks::Scope;
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, phrase};
 use longhaul_limiter::{Hold, Limits, Need, Rate};
@@ -136,7 +136,7 @@ impl Facts<'_> {
 }
 
 /// Returns the limit that a tenant has reached. `reached` is the limit that the limiter reports, perhaps of another tenant.
-fn of_tenant(limits: Limits, figures: TenantFigures, need: Need, reached: &str) -> Option<Reached> {
+fn of_tenant(limits: Limits, figures: TenantStats, need: Need, reached: &str) -> Option<Reached> {
     let is_full = |limit: Option<u32>, used: u64| limit.is_some_and(|it| used >= it.into());
     match need {
         Need::Start if is_full(limits.instances, figures.instances) => {

@@ -22,7 +22,7 @@ mod work;
 
 use std::collections::BTreeMap;
 
-use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::TenantStats;
 use longhaul_engine::Status;
 use longhaul_engine::attention::{Flag, Reason as Flagged};
 use longhaul_engine::history::progress::Progress;
@@ -82,7 +82,7 @@ pub(crate) struct Facts<'a> {
     /// The task queues of the hub.
     pub(crate) queues: QueueFacts<'a>,
     /// The numbers of the tenants whose items wait for a permit, as far as they were looked up.
-    pub(crate) tenants: BTreeMap<Account, TenantFigures>,
+    pub(crate) tenants: BTreeMap<Account, TenantStats>,
     /// Some holders of the limits for which its items wait, as far as they were looked up.
     pub(crate) places: limits::holders::KnownHolders,
     /// Those holders of places that need attention, each with the reason.

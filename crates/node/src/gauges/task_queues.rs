@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::QueueFigures;
+use longhaul_dispatch::TaskQueueStats;
 use longhaul_limiter::{Definition, Limits, QueueName};
-use longhaul_partition::{LimiterFigures, Partitions, TaskQueueFigures};
+use longhaul_partition::{LimiterStats, PartitionQueueStats, Partitions};
 use longhaul_telemetry::hub_metrics;
 use longhaul_types::{HubId, HubName};
 use metrics::gauge;
@@ -69,7 +69,7 @@ impl QueueGauges {
     }
 }
 
-fn limiter_of(led: &[TaskQueueFigures], hub: HubId) -> Option<&LimiterFigures> {
+fn limiter_of(led: &[PartitionQueueStats], hub: HubId) -> Option<&LimiterStats> {
     led.iter()
         .flat_map(|it| &it.limiters)
         .find(|it| it.hub == hub)
@@ -77,9 +77,10 @@ fn limiter_of(led: &[TaskQueueFigures], hub: HubId) -> Option<&LimiterFigures> {
 
 type Labels = [(&'static str, String); 2];
 
-fn set_figures(labels: &Labels, figures: &[&QueueFigures]) {
-    let sum =
-        |number: fn(&QueueFigures) -> u64| figures.iter().map(|it| number(it)).sum::<u64>() as f64;
+fn set_figures(labels: &Labels, figures: &[&TaskQueueStats]) {
+    let sum = |number: fn(&TaskQueueStats) -> u64| {
+        figures.iter().map(|it| number(it)).sum::<u64>() as f64
+    };
     gauge!(WAITING, labels).set(sum(|it| it.waiting));
     gauge!(RUNNING, labels).set(sum(|it| it.running));
     gauge!(INSTANCES, labels).set(sum(|it| it.instances));

@@ -15,7 +15,7 @@ use crate::partition::Partition;
 
 /// The state of a limiter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LimiterFigures {
+pub struct LimiterStats {
     /// Its task hub.
     pub hub: HubId,
     /// Whether it grants permits.
@@ -64,12 +64,12 @@ impl Limiters {
         next.min()
     }
 
-    pub(super) fn figures(&mut self, only: Option<HubId>) -> Vec<LimiterFigures> {
+    pub(super) fn figures(&mut self, only: Option<HubId>) -> Vec<LimiterStats> {
         let wanted = self
             .0
             .iter_mut()
             .filter(|(hub, _)| only.is_none_or(|it| it == **hub));
-        let figures = wanted.map(|(hub, Running { limiter, .. })| LimiterFigures {
+        let figures = wanted.map(|(hub, Running { limiter, .. })| LimiterStats {
             hub: *hub,
             is_ready: limiter.is_ready(),
             unheard: limiter.unheard(),

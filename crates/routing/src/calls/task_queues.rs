@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_dispatch::TenantFigures;
+use longhaul_dispatch::TenantStats;
 use longhaul_limiter::{Answer, Report, SessionId, Tenant};
 use longhaul_partition::{LimiterTransport, limiter_hash};
 use longhaul_proto::routing::v1::{self as wire, response};
@@ -75,7 +75,7 @@ impl PartitionClient {
         hub: HubId,
         queue: &str,
         only: Option<&str>,
-    ) -> Result<Vec<(Tenant, TenantFigures)>, ReadError> {
+    ) -> Result<Vec<(Tenant, TenantStats)>, ReadError> {
         let (queue, only) = (queue.to_owned(), only.map(str::to_owned));
         Ok(self
             .call(ListTenants(wire::ListTenants {
@@ -186,7 +186,7 @@ impl Call for ConfirmQueues {
 pub(crate) struct ListTenants(wire::ListTenants);
 
 impl Call for ListTenants {
-    type Reply = Vec<(Tenant, TenantFigures)>;
+    type Reply = Vec<(Tenant, TenantStats)>;
     type Message = wire::ListTenants;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
@@ -203,7 +203,7 @@ impl Call for ListTenants {
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
-        Vec::from_iter(TenantFigures::add_up(lower.into_iter().chain(upper)))
+        Vec::from_iter(TenantStats::add_up(lower.into_iter().chain(upper)))
     }
 
     fn encode(&self) -> Request {
@@ -215,11 +215,11 @@ impl Call for ListTenants {
     }
 
     fn encode_reply(tenants: Self::Reply) -> Response {
-        let figures = |TenantFigures {
+        let figures = |TenantStats {
                            waiting,
                            running,
                            instances,
-                       }| wire::tenants::Figures {
+                       }| wire::tenants::Stats {
             waiting,
             running,
             instances,
@@ -232,11 +232,11 @@ impl Call for ListTenants {
     }
 
     fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
-        let figures = |wire::tenants::Figures {
+        let figures = |wire::tenants::Stats {
                            waiting,
                            running,
                            instances,
-                       }| TenantFigures {
+                       }| TenantStats {
             waiting,
             running,
             instances,

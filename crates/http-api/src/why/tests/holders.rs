@@ -80,7 +80,7 @@ fn held_by_flagged(
         ..queued()
     });
     let streams = [worker(0, None)];
-    let full = TenantFigures {
+    let full = TenantStats {
         waiting: 1,
         running: 1,
         instances: 1,

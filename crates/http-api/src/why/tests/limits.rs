@@ -7,9 +7,9 @@ use super::*;
 
 /// Explains an activity of the tenant `acme`, which has two at workers. `held_by` is `None` without a limiter.
 fn held(definition: Definition, held_by: Option<&str>) -> Reason {
-    let two = TenantFigures {
+    let two = TenantStats {
         running: 2,
-        ..TenantFigures::default()
+        ..TenantStats::default()
     };
     held_as(definition, held_by, (Need::Run, two))
 }
@@ -17,7 +17,7 @@ fn held(definition: Definition, held_by: Option<&str>) -> Reason {
 fn held_as(
     definition: Definition,
     held_by: Option<&str>,
-    (need, figures): (Need, TenantFigures),
+    (need, figures): (Need, TenantStats),
 ) -> Reason {
     let queue = queue_name("payments").unwrap();
     let account = Account {
@@ -96,10 +96,10 @@ fn a_start_of_a_tenant_with_an_instance_limit_may_wait_for_an_older_one() {
             },
             ..Definition::default()
         };
-        let figures = TenantFigures {
+        let figures = TenantStats {
             waiting,
             instances,
-            ..TenantFigures::default()
+            ..TenantStats::default()
         };
         let reason = held_as(definition, Some(""), (Need::Start, figures));
         assert_eq!(reason.text.contains("oldest first"), is_named, "{reason:?}");
