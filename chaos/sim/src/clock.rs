@@ -39,7 +39,7 @@ impl TrueTime {
 
 #[derive(Debug)]
 struct State {
-    course: Course,
+    source: TimeSource,
     /// Parts per million by which the clock runs fast.
     drift_ppm: i64,
     /// Sum of the adjustments made by [`SimClock::set_by`], in nanoseconds.
@@ -53,7 +53,7 @@ struct State {
 
 /// The time source of a clock.
 #[derive(Debug)]
-enum Course {
+enum TimeSource {
     /// The runtime in which the clock is read. A node has one runtime after another.
     Lives {
         /// Time from the beginning of the simulation to the start of the current process.
@@ -70,7 +70,7 @@ impl SimClock {
     #[must_use]
     pub fn new(drift_ppm: i64) -> Self {
         Self::on(
-            Course::Lives {
+            TimeSource::Lives {
                 before: Duration::ZERO,
                 since: None,
             },
@@ -81,12 +81,12 @@ impl SimClock {
     /// Creates a clock that follows `time`, and runs fast by `drift_ppm` parts per million.
     #[must_use]
     pub fn following(time: TrueTime, drift_ppm: i64) -> Self {
-        Self::on(Course::True(time), drift_ppm)
+        Self::on(TimeSource::True(time), drift_ppm)
     }
 
-    fn on(course: Course, drift_ppm: i64) -> Self {
+    fn on(source: TimeSource, drift_ppm: i64) -> Self {
         Self(Arc::new(Mutex::new(State {
-            course,
+            source,
             drift_ppm,
             offset: 0,
             high: Timestamp::EPOCH,
@@ -96,7 +96,7 @@ impl SimClock {
 
     /// Starts the clock after the node was down for this long. Must be called within the node's runtime.
     pub fn boot(&self, down: Duration) {
-        if let Course::Lives { before, since } = &mut self.0.lock().course {
+        if let TimeSource::Lives { before, since } = &mut self.0.lock().source {
             *before += down;
             *since = Some(Instant::now());
         }
@@ -105,8 +105,8 @@ impl SimClock {
     /// Stops the clock until the node boots again. Must be called within the node's runtime.
     pub fn halt(&self) {
         let mut state = self.0.lock();
-        let elapsed = state.course.elapsed();
-        if let Course::Lives { before, since } = &mut state.course {
+        let elapsed = state.source.elapsed();
+        if let TimeSource::Lives { before, since } = &mut state.source {
             *before = elapsed;
             *since = None;
         }
@@ -120,7 +120,7 @@ impl SimClock {
     /// Returns the time since the simulation began, without drift and adjustments.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
-        self.0.lock().course.elapsed()
+        self.0.lock().source.elapsed()
     }
 
     /// Returns the latest time that a partition of this node can have reached. A partition's time never goes back:
@@ -132,7 +132,7 @@ impl SimClock {
     }
 }
 
-impl Course {
+impl TimeSource {
     fn elapsed(&self) -> Duration {
         match self {
             Self::Lives { before, since } => {
@@ -146,7 +146,7 @@ impl Course {
 impl Clock for SimClock {
     fn now(&self) -> Timestamp {
         let mut state = self.0.lock();
-        let elapsed = state.course.elapsed();
+        let elapsed = state.source.elapsed();
         let nanos = i128::try_from(elapsed.as_nanos()).expect("a run is short");
         let drift = nanos * i128::from(state.drift_ppm) / 1_000_000;
         let now = Timestamp::from_nanos(ORIGIN_SECONDS * NANOS + nanos + drift + state.offset);

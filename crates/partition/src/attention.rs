@@ -9,9 +9,9 @@
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
 
 mod entity_waits;
+mod scan;
 mod search;
-mod signs;
-mod survey;
+mod symptoms;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use longhaul_limiter::HubQueues;
 use longhaul_types::{HubId, Timestamp};
 use tokio::time::Instant;
 
-pub(crate) use self::signs::Signs;
-use self::survey::Survey;
+use self::scan::AttentionScan;
+pub(crate) use self::symptoms::Symptoms;
 use crate::core::Shared;
 use crate::errors::ReadError;
 use crate::leader::Leader;
@@ -64,7 +64,7 @@ pub(crate) fn pause_after(page: Duration) -> Duration {
 
 /// The leader's survey of all instances, which all requests for the summary share.
 #[derive(Debug)]
-pub(crate) struct Surveys {
+pub(crate) struct AttentionScans {
     led_since: Instant,
     /// When the leader has last learned that a pause in a hub has begun or ended.
     pauses_changed: BTreeMap<HubId, Instant>,
@@ -73,18 +73,18 @@ pub(crate) struct Surveys {
     /// Whether [`WORKERS_UNKNOWN`] had passed when the last survey began.
     knows_workers: bool,
     /// The survey in progress, its result so far, and for how long it has held the lock.
-    running: Option<(Survey, Summary, Duration)>,
-    last: Option<Surveyed>,
+    running: Option<(AttentionScan, Summary, Duration)>,
+    last: Option<FinishedScan>,
 }
 
 #[derive(Debug)]
-struct Surveyed {
+struct FinishedScan {
     summary: Arc<Summary>,
     at: Instant,
     reused_for: Duration,
 }
 
-impl Default for Surveys {
+impl Default for AttentionScans {
     fn default() -> Self {
         Self {
             led_since: Instant::now(),
@@ -97,7 +97,7 @@ impl Default for Surveys {
     }
 }
 
-impl Surveys {
+impl AttentionScans {
     /// Follows a change of the task queues, after which neither the last result nor the running survey is used.
     pub(crate) fn follow_task_queues(&mut self, old: &Definitions, new: &Definitions) {
         let pauses = |of: &Arc<HubQueues>| {
@@ -147,8 +147,10 @@ impl Leader {
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
         let resortings = self.dispatcher.flow_control.resortings(hub)?;
-        (self.surveys.has_examined && self.surveys.knows_workers && !self.is_withholding())
-            .then_some((self.term, resortings))
+        (self.attention_scans.has_examined
+            && self.attention_scans.knows_workers
+            && !self.is_withholding())
+        .then_some((self.term, resortings))
     }
 }
 
@@ -160,25 +162,26 @@ impl Shared {
         tables: &mut dyn Tables,
         hub: Option<HubId>,
         selector: &Selector,
-    ) -> Result<Survey, TableFault> {
+    ) -> Result<AttentionScan, TableFault> {
         let patience = self.config.patience;
-        leader.signs.examine_page(tables, patience)?;
-        leader.surveys.has_examined |= !leader.is_reading() && leader.signs.are_examined();
-        let knows_workers = leader.surveys.led_since.elapsed() >= WORKERS_UNKNOWN;
-        leader.surveys.knows_workers = knows_workers;
+        leader.symptoms.examine_page(tables, patience)?;
+        leader.attention_scans.has_examined |=
+            !leader.is_reading() && leader.symptoms.are_examined();
+        let knows_workers = leader.attention_scans.led_since.elapsed() >= WORKERS_UNKNOWN;
+        leader.attention_scans.knows_workers = knows_workers;
         let streams = self.worker_streams.upgrade().filter(|_| knows_workers);
         let lacks_workers_for =
             |hub, kind, class: &Class| streams.as_ref()?.lacks_native_for(hub, kind, class);
         let now = self.now();
         // The instances of such a recheck have waited long enough under an earlier leader.
-        let waiting = match selector.unknown_since(leader.surveys.elected_at(now.real())) {
+        let waiting = match selector.unknown_since(leader.attention_scans.elected_at(now.real())) {
             Some(_) => Duration::ZERO,
             None => patience.waiting,
         };
         let held = self.code_mismatches.held_entities.read();
         let unaccepted =
             leader
-                .signs
+                .symptoms
                 .entity_waits
                 .unaccepted(&held, now.real(), waiting, |(hub, name)| {
                     // The work of a paused hub waits on purpose.
@@ -198,7 +201,7 @@ impl Shared {
             },
             lacks_workers_for,
         );
-        Ok(Survey::new(
+        Ok(AttentionScan::new(
             leader,
             stuck,
             unaccepted,
@@ -215,16 +218,16 @@ impl Shared {
         (leader, tables): (&mut Leader, &mut dyn Tables),
         (hub, selector): (Option<HubId>, &Selector),
         keys: &[InstanceKey],
-        read: impl FnOnce(&Leader, Survey) -> R,
+        read: impl FnOnce(&Leader, AttentionScan) -> R,
     ) -> Result<R, TableFault> {
         let skipped = if leader.lacks_signs() { keys } else { &[] };
         let added = leader
-            .signs
+            .symptoms
             .add_skipped(tables, skipped, self.config.patience)?;
         let mut survey = self.begin_survey(leader, tables, hub, selector)?;
         survey.read_records(leader, tables, keys)?;
         let result = read(leader, survey);
-        added.iter().for_each(|key| leader.signs.forget(key));
+        added.iter().for_each(|key| leader.symptoms.forget(key));
         Ok(result)
     }
 
@@ -235,7 +238,7 @@ impl Shared {
         tables: &mut dyn Tables,
     ) -> Result<Option<Arc<Summary>>, TableFault> {
         let began = Instant::now();
-        let (mut survey, mut summary, spent) = match leader.surveys.running.take() {
+        let (mut survey, mut summary, spent) = match leader.attention_scans.running.take() {
             Some(running) => running,
             None => {
                 let survey = self.begin_survey(leader, tables, None, &Selector::default())?;
@@ -243,7 +246,7 @@ impl Shared {
             }
         };
         if survey.read_page(leader, |key, flag| summary.count(&key, flag))? {
-            leader.surveys.running = Some((survey, summary, spent + began.elapsed()));
+            leader.attention_scans.running = Some((survey, summary, spent + began.elapsed()));
             return Ok(None);
         }
         summary.is_partial = !survey.is_complete(leader);
@@ -251,7 +254,7 @@ impl Shared {
         let summary = Arc::new(summary);
         // The last page does not count, so a survey of one page is never used again.
         let reused_for = (spent * REUSE_FACTOR).min(REUSE_MAX);
-        leader.surveys.last = Some(Surveyed {
+        leader.attention_scans.last = Some(FinishedScan {
             summary: summary.clone(),
             at: Instant::now(),
             reused_for,
@@ -270,15 +273,15 @@ impl Partition {
         let (shared, began) = (&self.shared, Instant::now());
         loop {
             let summary = shared.with_leader(|leader, tables, _| {
-                if let Some(current) = leader.surveys.current(began) {
+                if let Some(current) = leader.attention_scans.current(began) {
                     return Ok(Some(current));
                 }
                 if let Some(finished) = shared.summarize(leader, tables)? {
                     return Ok(Some(finished));
                 }
                 let stand_in = match began.elapsed() < WAIT_MAX {
-                    true => leader.surveys.recent(),
-                    false => leader.surveys.so_far(),
+                    true => leader.attention_scans.recent(),
+                    false => leader.attention_scans.so_far(),
                 };
                 Ok(stand_in.inspect(|_| shared.survey_wanted.notify_one()))
             });
@@ -313,28 +316,30 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             () = shared.survey_wanted.notified() => {}
             () = tokio::time::sleep(EXAMINE_INTERVAL) => {}
         }
-        let surveys = |leader: &mut Leader, tables: &mut dyn Tables| {
-            Ok(leader.surveys.running.is_some() && shared.summarize(leader, tables)?.is_none())
+        let attention_scans = |leader: &mut Leader, tables: &mut dyn Tables| {
+            Ok(leader.attention_scans.running.is_some()
+                && shared.summarize(leader, tables)?.is_none())
         };
-        while shared.with_leader(|leader, tables, _| surveys(leader, tables)) == Some(true) {
+        while shared.with_leader(|leader, tables, _| attention_scans(leader, tables)) == Some(true)
+        {
             tokio::time::sleep(PAGE_PAUSE).await;
         }
         let patience = shared.config.patience;
         let has_read = |leader: &mut Leader| (!leader.is_reading()).then_some(leader.term);
         let read_in = shared.with_leader(|leader, _, _| {
-            leader.signs.begin_round();
+            leader.symptoms.begin_round();
             Ok(has_read(leader))
         });
         while let Some((true, took)) = shared.with_leader(|leader, tables, _| {
             let began = Instant::now();
-            let has_more = leader.signs.examine_page(tables, patience)?;
+            let has_more = leader.symptoms.examine_page(tables, patience)?;
             Ok((has_more, began.elapsed()))
         }) {
             tokio::time::sleep(PAGE_PAUSE + pause_after(took)).await;
         }
         if let Some(Some(term)) = read_in {
             shared.with_leader(|leader, _, _| {
-                leader.surveys.has_examined |= has_read(leader) == Some(term);
+                leader.attention_scans.has_examined |= has_read(leader) == Some(term);
                 Ok(())
             });
         }

@@ -25,7 +25,7 @@ use longhaul_types::{HubId, PartitionId, Timestamp};
 
 use self::indexed::Indexed;
 pub(crate) use self::indexed::WaitingLimits;
-use crate::attention::{Signs, Surveys};
+use crate::attention::{AttentionScans, Symptoms};
 use crate::memory::Share;
 use crate::task_queues::Definitions;
 use crate::task_queues::limiters::Limiters;
@@ -46,8 +46,8 @@ pub(crate) struct Leader {
     /// Size of the waiting work that has come into memory since the last checkpoint, as of [`Leader::count_memory`].
     pub(crate) unwritten_bytes: u64,
     pub(crate) waiters: Waiters,
-    pub(crate) signs: Signs,
-    pub(crate) surveys: Surveys,
+    pub(crate) symptoms: Symptoms,
+    pub(crate) attention_scans: AttentionScans,
     /// Partitions for which there are messages to deliver, and since when.
     pub(crate) outbox: BTreeMap<PartitionId, Timestamp>,
     /// The last delivered message for each partition, until it is removed from the outbox.
@@ -187,7 +187,7 @@ impl Leader {
         if instance.is_some_and(|it| it.status.is_terminal() && it.is_active()) {
             self.dispatcher.tracker.set_ended(key, true);
         }
-        self.signs.follow(key, instance);
+        self.symptoms.follow(key, instance);
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl Leader {
             | Effect::OperationArmed { .. } => self.run_alarm(tables, effect, notifications)?,
             Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
-                self.signs.follow(&key, tables.instance(&key)?);
+                self.symptoms.follow(&key, tables.instance(&key)?);
                 self.drop_stale_alarms(tables, &key)?;
             }
             Effect::BatchVoided { key } => {
@@ -249,7 +249,7 @@ impl Leader {
                 self.drop_stale_alarms(tables, &key)?;
                 if let Some(instance) = tables.instance(&key)? {
                     self.dispatcher.status_changed(&key, instance);
-                    self.signs.follow(&key, Some(instance));
+                    self.symptoms.follow(&key, Some(instance));
                     if self.waiters.waits_for(&key) {
                         let view = InstanceView::of(&key, instance);
                         self.waiters.notify(&view);

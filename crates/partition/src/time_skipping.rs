@@ -9,7 +9,7 @@
 
 mod driver;
 mod hub_clock;
-mod survey;
+mod scan;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,8 +24,8 @@ use tokio::time::Instant;
 pub(crate) use self::driver::run;
 use self::hub_clock::HubClock;
 pub use self::hub_clock::{AdvanceError, JUMPS_MAX, OFFSET_MAX, Pace};
-pub use self::survey::Obstacle;
-use self::survey::{Depth, with_survey};
+pub use self::scan::Obstacle;
+use self::scan::{Depth, with_survey};
 use crate::core::Shared;
 use crate::partitions::Partitions;
 
@@ -176,9 +176,9 @@ impl Partitions {
     /// Returns an obstacle that keeps a task hub's clock from jumping; `None` if the task hub is idle.
     #[must_use]
     pub fn clock_obstacle(&self, hub: HubId) -> Option<Obstacle> {
-        with_survey(self, hub, |surveyor| {
+        with_survey(self, hub, |scanner| {
             let question = (Duration::ZERO, Depth::UntilBusy);
-            surveyor.survey(question, &Default::default()).obstacle
+            scanner.survey(question, &Default::default()).obstacle
         })
     }
 }

@@ -13,7 +13,7 @@
 
 mod idleness;
 mod missed;
-mod sightings;
+mod observations;
 mod streams;
 
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 pub(crate) use self::idleness::Idleness;
 use self::missed::MissedLog;
 pub use self::missed::MissedWork;
-use self::sightings::{Due, Sightings};
+use self::observations::{Due, Observations};
 use crate::eligibility::Work;
 use crate::{Extensions, OverdueClass, StreamAddress, StreamState, WorkKind, WorkerStreams};
 
@@ -111,9 +111,9 @@ impl IdleCheck {
         }
         loop {
             self.worker_streams.check_state().requested.notified().await;
-            let mut sightings = Sightings::default();
-            while let Some(classes) = sightings.begin_round(self.overdue_classes()) {
-                self.round(&mut sightings, &classes).await;
+            let mut observations = Observations::default();
+            while let Some(classes) = observations.begin_round(self.overdue_classes()) {
+                self.round(&mut observations, &classes).await;
                 tokio::time::sleep(ROUND_PAUSE).await;
             }
         }
@@ -125,11 +125,11 @@ impl IdleCheck {
         classes.collect()
     }
 
-    async fn round(&self, sightings: &mut Sightings, classes: &[OverdueClass]) {
+    async fn round(&self, observations: &mut Observations, classes: &[OverdueClass]) {
         if classes.is_empty() {
             return;
         }
-        let due = sightings.end_round(classes, &self.idle_streams(classes).await);
+        let due = observations.end_round(classes, &self.idle_streams(classes).await);
         let mut by_stream: BTreeMap<(NodeId, u64), Vec<Due>> = BTreeMap::new();
         for due in due {
             let StreamAddress { node, stream } = due.stream;

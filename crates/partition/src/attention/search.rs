@@ -7,7 +7,7 @@ use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 
 use super::PAGE_PAUSE;
-use super::survey::Survey;
+use super::scan::AttentionScan;
 use crate::errors::ReadError;
 use crate::leader::Leader;
 use crate::partition::Partition;
@@ -97,7 +97,7 @@ impl Partition {
         wanted: &InstanceSearch,
     ) -> Result<Option<Vec<InstanceKey>>, ReadError> {
         let survey = self.with_survey(wanted, &[], |_, survey| survey)?;
-        let Some(mut survey) = survey.filter(Survey::selects_only_flagged) else {
+        let Some(mut survey) = survey.filter(AttentionScan::selects_only_flagged) else {
             return Ok(None);
         };
         let mut keys = Vec::new();
@@ -124,7 +124,7 @@ impl Partition {
         &self,
         wanted: &InstanceSearch,
         keys: &[InstanceKey],
-        read: impl FnOnce(&Leader, Survey) -> R,
+        read: impl FnOnce(&Leader, AttentionScan) -> R,
     ) -> Result<Option<R>, ReadError> {
         let read = self.shared.with_leader(|leader, tables, _| {
             let selected = (Some(wanted.hub), &wanted.attention);

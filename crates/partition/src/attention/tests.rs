@@ -136,7 +136,7 @@ async fn a_new_leader_keeps_a_counted_instance_only_until_its_worker_is_back() {
     tokio::time::advance(Duration::from_secs(1)).await;
     let counted = recheck(&node).await;
     node.partition().shared.with_leader(|leader, _, _| {
-        leader.surveys = Surveys::default();
+        leader.attention_scans = AttentionScans::default();
         Ok(())
     });
     assert!(matches!(list(&node, counted.clone()).await, Ok(1)));
@@ -205,18 +205,18 @@ async fn callers_that_wait_together_get_the_result_of_one_survey() {
 
 #[tokio::test(start_paused = true)]
 async fn an_expired_result_stands_in_for_half_as_long_as_it_was_used() {
-    let surveys = Surveys {
-        last: Some(Surveyed {
+    let attention_scans = AttentionScans {
+        last: Some(FinishedScan {
             summary: Arc::default(),
             at: Instant::now(),
             reused_for: REUSE_MAX,
         }),
-        ..Surveys::default()
+        ..AttentionScans::default()
     };
     tokio::time::advance(Duration::from_secs(44)).await;
-    assert!(surveys.recent().is_some());
+    assert!(attention_scans.recent().is_some());
     tokio::time::advance(Duration::from_secs(1)).await;
-    assert!(surveys.recent().is_none());
+    assert!(attention_scans.recent().is_none());
 }
 
 /// Starts instances that call an entity, with a worker that has only their orchestration.

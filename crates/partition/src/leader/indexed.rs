@@ -101,7 +101,7 @@ impl Leader {
         self.time_is(tables, now, notifications)?;
         Pager::new(&mut self.dispatcher, tables, now).follow_checkpoint(report, limits.items);
         self.follow_written_alarms(tables, &report.alarms, now, notifications)?;
-        self.signs.limit(limits.spare_bytes);
+        self.symptoms.limit(limits.spare_bytes);
         self.indexed.written_bytes = self.memory_bytes();
         (self.indexed.state, self.indexed.limits) = (report.state, limits);
         if let Some(read_early) = self
@@ -126,7 +126,7 @@ impl Leader {
             return Ok(());
         }
         let has_lacked_work = self.read_early.take().is_some();
-        if has_lacked_work || (indexed.marks.is_empty() && self.signs.take_skipped()) {
+        if has_lacked_work || (indexed.marks.is_empty() && self.symptoms.take_skipped()) {
             let classes = indexed.index.classes()?.into_iter();
             let marked = classes.filter(|(it, _)| it.kind == ClassKind::Marked);
             indexed.marks = marked.map(|(it, _)| (it.id(), Position::first())).collect();
@@ -141,11 +141,11 @@ impl Leader {
 
     /// Returns whether some instances may lack their signs for attention.
     pub(crate) fn lacks_signs(&self) -> bool {
-        self.signs.has_skipped() || !self.indexed.marks.is_empty()
+        self.symptoms.has_skipped() || !self.indexed.marks.is_empty()
     }
 
     pub(super) fn has_marks_to_read(&self) -> bool {
-        self.signs.has_spare_room() && !self.indexed.marks.is_empty()
+        self.symptoms.has_spare_room() && !self.indexed.marks.is_empty()
     }
 
     /// Reads up to `limit` marked instances, if their signs have room.
@@ -155,7 +155,7 @@ impl Leader {
         limit: usize,
     ) -> Result<(), TableFault> {
         let indexed = &mut self.indexed;
-        let Some((class, from)) = indexed.marks.pop_if(|_| self.signs.has_spare_room()) else {
+        let Some((class, from)) = indexed.marks.pop_if(|_| self.symptoms.has_spare_room()) else {
             return Ok(());
         };
         let began = Instant::now();
@@ -163,7 +163,7 @@ impl Leader {
         let keys = rows.iter().take(limit);
         let keys = Vec::from_iter(keys.map(|it| InstanceKey::new(class.hub, it.id.clone())));
         let read = ReadBudget::read_some(tables, &keys, |tables, key| {
-            self.signs.follow(key, tables.instance(key)?);
+            self.symptoms.follow(key, tables.instance(key)?);
             Ok(())
         })?;
         indexed

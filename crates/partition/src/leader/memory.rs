@@ -14,7 +14,7 @@ impl Leader {
     /// Returns the estimated size of its waiting work in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         let work = memory::total_bytes(&self.dispatcher) + self.withheld.len() * WITHHELD_BYTES;
-        work + self.timers.memory_bytes() + self.signs.memory_bytes()
+        work + self.timers.memory_bytes() + self.symptoms.memory_bytes()
     }
 
     /// Updates this leader's share of the node's memory for waiting work. Work that the next checkpoint can evict counts as

@@ -18,7 +18,7 @@ use longhaul_storage::{PartitionTables, Unindexed};
 use super::alarms::stored_alarm;
 use super::indexed::Indexed;
 use super::{EarlierLeases, Leader, Notifications, WaitingLimits};
-use crate::attention::{Signs, Surveys};
+use crate::attention::{AttentionScans, Symptoms};
 use crate::memory::Budget;
 use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
@@ -47,8 +47,8 @@ impl Leader {
             timers: Timers::default(),
             memory: memory.share(),
             waiters: Waiters::default(),
-            signs: Signs::default(),
-            surveys: Surveys::default(),
+            symptoms: Symptoms::default(),
+            attention_scans: AttentionScans::default(),
             outbox: BTreeMap::new(),
             delivered: BTreeMap::new(),
             unwritten_bytes: 0,
@@ -63,7 +63,7 @@ impl Leader {
             last_session: 0,
             next_tending: None,
         };
-        leader.signs.limit(limits.spare_bytes);
+        leader.symptoms.limit(limits.spare_bytes);
         leader.follow_state()?;
         for effect in outstanding_messages(tables)? {
             leader.run(tables, effect, notifications)?;

@@ -18,7 +18,7 @@ impl Leader {
         if !Arc::ptr_eq(&definitions, &self.definitions) {
             self.dispatcher.define(&definitions);
             self.limiters.define(&definitions);
-            self.surveys
+            self.attention_scans
                 .follow_task_queues(&self.definitions, &definitions);
             notifications.task_queues |= !(definitions.is_empty() && self.definitions.is_empty());
             self.definitions = definitions;

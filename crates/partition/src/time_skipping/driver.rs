@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::hub_clock::{JUMPS_MAX, Notice};
-use super::survey::{DueTimer, with_survey};
+use super::scan::{DueTimer, with_survey};
 use super::{Hub, TimeSkipping};
 use crate::errors::ProposeError;
 use crate::partition::Partition;
@@ -86,14 +86,14 @@ impl TimeSkipping {
                 return Vec::new();
             }
         }
-        with_survey(partitions, id, |surveyor| {
-            let (mut hubs, real) = (self.hubs.lock(), surveyor.real);
+        with_survey(partitions, id, |scanner| {
+            let (mut hubs, real) = (self.hubs.lock(), scanner.real);
             let hub = hubs.entry(id).or_default();
             let Some(depth) = hub.clock.wanted_survey(real) else {
                 hub.check_after(hub.clock.pause(real, None));
                 return Vec::new();
             };
-            let survey = surveyor.survey((hub.clock.offset(), depth), &hub.clock.awaited());
+            let survey = scanner.survey((hub.clock.offset(), depth), &hub.clock.awaited());
             let mut notices = Vec::new();
             let has_jumped = hub.clock.step(real, &survey, &mut notices);
             for notice in notices {
@@ -106,7 +106,7 @@ impl TimeSkipping {
             let first = &survey.due[..survey.due.len().min(FIRED_MAX)];
             // One command fires its timers in the order of their creation.
             let groups = first.chunk_by(|a, b| a.key == b.key && a.seq < b.seq);
-            groups.map(|it| fire(surveyor.partitions, it)).collect()
+            groups.map(|it| fire(scanner.partitions, it)).collect()
         })
     }
 }

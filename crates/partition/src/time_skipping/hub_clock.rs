@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use longhaul_types::{InstanceId, Timestamp};
 
-use super::survey::{Depth, Obstacle, Survey};
+use super::scan::{Depth, HubScan, Obstacle};
 
 /// Maximum number of jumps that one wait causes, because an eternal orchestration would otherwise run without a pause.
 pub const JUMPS_MAX: u32 = 10_000;
@@ -167,7 +167,7 @@ impl HubClock {
     pub(super) fn step(
         &mut self,
         real: Timestamp,
-        survey: &Survey,
+        survey: &HubScan,
         notices: &mut Vec<Notice>,
     ) -> bool {
         if survey.is_complete {
@@ -203,7 +203,7 @@ impl HubClock {
     fn next_stop(
         &mut self,
         real: Timestamp,
-        survey: &Survey,
+        survey: &HubScan,
         notices: &mut Vec<Notice>,
     ) -> Option<Duration> {
         let timer = survey.first_waking_timer;

@@ -4,35 +4,35 @@ use longhaul_types::ExecutionId;
 
 use super::*;
 use crate::testing::key;
-use crate::time_skipping::survey::DueTimer;
+use crate::time_skipping::scan::DueTimer;
 
 const REAL: Timestamp = Timestamp::EPOCH;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Returns the survey of an idle task hub in which the instance `a` runs, with its first timer at an offset.
-fn idle(timer: Option<Duration>) -> Survey {
+fn idle(timer: Option<Duration>) -> HubScan {
     let timer = timer.map(|it| REAL + it);
-    Survey {
+    HubScan {
         is_complete: true,
         first_timer: timer,
         first_waking_timer: timer,
         running: BTreeSet::from([key("a").id]),
-        ..Survey::default()
+        ..HubScan::default()
     }
 }
 
-fn blocked(obstacle: Obstacle) -> Survey {
-    Survey {
+fn blocked(obstacle: Obstacle) -> HubScan {
+    HubScan {
         obstacle: Some(obstacle),
         ..idle(Some(HOUR))
     }
 }
 
-fn busy() -> Survey {
+fn busy() -> HubScan {
     blocked(Obstacle::Turn(key("b").id))
 }
 
-fn with_due_timer() -> Survey {
+fn with_due_timer() -> HubScan {
     let due = DueTimer {
         partition: 0,
         key: key("a"),
@@ -41,14 +41,14 @@ fn with_due_timer() -> Survey {
         timer_id: 1,
         fire_at: REAL,
     };
-    Survey {
+    HubScan {
         due: vec![due],
         ..idle(Some(Duration::ZERO))
     }
 }
 
 /// Takes a step, and returns the offset afterwards with the notices.
-fn step(clock: &mut HubClock, survey: &Survey) -> (Duration, Vec<Notice>) {
+fn step(clock: &mut HubClock, survey: &HubScan) -> (Duration, Vec<Notice>) {
     let (before, mut notices) = (clock.offset(), Vec::new());
     let has_jumped = clock.step(REAL, survey, &mut notices);
     assert_eq!(has_jumped, clock.offset() > before);
@@ -96,7 +96,7 @@ fn a_wait_for_an_instance_that_is_not_running_does_not_fire_other_timers() {
 
 #[test]
 fn a_wait_ignores_the_timers_of_suspended_instances_and_those_that_mean_never() {
-    let suspended = Survey {
+    let suspended = HubScan {
         first_waking_timer: None,
         ..idle(Some(HOUR))
     };

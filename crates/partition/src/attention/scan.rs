@@ -21,7 +21,7 @@ const UNREAD_PAGE: usize = 64;
 
 /// A visit of the instances that a selector selects, each once.
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct AttentionScan {
     /// The leader's [generation](Leader::generation_of_flags) at the beginning.
     generation: Option<(u64, u64)>,
     elected_at: Timestamp,
@@ -32,7 +32,7 @@ pub(super) struct Survey {
     hub: Option<HubId>,
     selector: Selector,
     /// The signs after this key are left; `None` if none are.
-    signs: Option<Option<InstanceKey>>,
+    symptoms: Option<Option<InstanceKey>>,
     /// The names of entities whose waiting instances are left, each with the last of those that was listed.
     entities: Vec<(EntityName, Option<InstanceKey>)>,
     sources: Vec<Source>,
@@ -47,7 +47,7 @@ pub(super) struct Survey {
     visited: BTreeSet<InstanceKey>,
 }
 
-impl Survey {
+impl AttentionScan {
     pub(super) fn new(
         leader: &Leader,
         stuck: StuckWork,
@@ -66,14 +66,14 @@ impl Survey {
         Self {
             entities: entities.map(|(name, _)| (name.clone(), None)).collect(),
             generation: leader.generation_of_flags(hub),
-            elected_at: leader.surveys.elected_at(now),
+            elected_at: leader.attention_scans.elected_at(now),
             sources: stuck.sources(hub, selector),
             unread: stuck.unread_sources(hub, selector),
             unread_flags: BTreeMap::new(),
             unread_listed: 0,
             unlisted: Vec::new(),
             lacks_signs: leader.lacks_signs(),
-            signs: has_signs.then_some(None),
+            symptoms: has_signs.then_some(None),
             stuck,
             unaccepted,
             patience,
@@ -93,7 +93,7 @@ impl Survey {
     pub(super) fn is_outdated(&self, leader: &Leader) -> bool {
         let changed = self
             .hub
-            .and_then(|hub| leader.surveys.pauses_changed.get(&hub));
+            .and_then(|hub| leader.attention_scans.pauses_changed.get(&hub));
         self.selector
             .is_outdated(self.elected_at, changed.map(|it| self.now - it.elapsed()))
     }
@@ -145,7 +145,7 @@ impl Survey {
     /// Returns why an instance needs attention. Reads no records.
     pub(super) fn flag_of(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
         let flags = leader
-            .signs
+            .symptoms
             .get(key)
             .cloned()
             .into_iter()
@@ -166,7 +166,7 @@ impl Survey {
             .into_iter()
             .chain(self.unread_flags.get(key).cloned())
             .min();
-        own.or_else(|| leader.signs.entity_waits.flag_of(&self.unaccepted, key))
+        own.or_else(|| leader.symptoms.entity_waits.flag_of(&self.unaccepted, key))
     }
 
     /// Calls `visit` for the selected instances of the next page. Returns whether there are more pages.
@@ -221,13 +221,13 @@ impl Survey {
     /// Returns up to `limit` instances of the current source, and moves to the next one if there are none. Returns `None` after
     /// the last one.
     fn next_keys(&mut self, leader: &Leader, limit: usize) -> Option<Vec<InstanceKey>> {
-        if let Some(after) = self.signs.take() {
-            let keys = Vec::from_iter(leader.signs.after(after.as_ref()).take(limit).cloned());
-            self.signs = keys.last().cloned().map(Some);
+        if let Some(after) = self.symptoms.take() {
+            let keys = Vec::from_iter(leader.symptoms.after(after.as_ref()).take(limit).cloned());
+            self.symptoms = keys.last().cloned().map(Some);
             return Some(keys);
         }
         if let Some((name, after)) = self.entities.pop() {
-            let waiting = leader.signs.entity_waits.after(&name, after.as_ref());
+            let waiting = leader.symptoms.entity_waits.after(&name, after.as_ref());
             let keys = Vec::from_iter(waiting.take(limit).cloned());
             self.entities
                 .extend(keys.last().map(|last| (name, Some(last.clone()))));

@@ -27,7 +27,7 @@ const ENTITY_WAIT_BYTES: usize = 600;
 
 /// The flags that follow from records, including those that are not raised yet.
 #[derive(Debug, Default)]
-pub(crate) struct Signs {
+pub(crate) struct Symptoms {
     flags: BTreeMap<InstanceKey, Flag>,
     pub(super) entity_waits: EntityWaits,
     /// Instances whose histories have to be examined.
@@ -39,7 +39,7 @@ pub(crate) struct Signs {
     has_skipped: bool,
 }
 
-impl Signs {
+impl Symptoms {
     pub(super) fn get(&self, key: &InstanceKey) -> Option<&Flag> {
         self.flags.get(key)
     }
@@ -74,7 +74,7 @@ impl Signs {
         self.flags.contains_key(key) || self.entity_waits.contains(key) || self.marked.contains(key)
     }
 
-    /// Examines those of some instances that may have been skipped, regardless of the limit. Returns them for [`Signs::forget`].
+    /// Examines those of some instances that may have been skipped, regardless of the limit. Returns them for [`Symptoms::forget`].
     pub(super) fn add_skipped(
         &mut self,
         tables: &mut dyn Tables,

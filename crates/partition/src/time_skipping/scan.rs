@@ -63,7 +63,7 @@ pub(super) enum Depth {
 /// A timer that is due by its task hub's clock.
 #[derive(Clone, Debug)]
 pub(super) struct DueTimer {
-    /// Index of its partition in [`Surveyor::partitions`].
+    /// Index of its partition in [`Scanner::partitions`].
     pub(super) partition: usize,
     pub(super) key: InstanceKey,
     pub(super) execution: ExecutionId,
@@ -74,7 +74,7 @@ pub(super) struct DueTimer {
 
 /// The state of a task hub at one moment.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct HubScan {
     /// `None` if the task hub is idle.
     pub(super) obstacle: Option<Obstacle>,
     /// Whether all records were read. This is always so if the task hub is idle.
@@ -90,7 +90,7 @@ pub(super) struct Survey {
 }
 
 /// Access to all partitions while they are locked.
-pub(super) struct Surveyor<'a> {
+pub(super) struct Scanner<'a> {
     pub(super) partitions: &'a [Partition],
     /// The real time.
     pub(super) real: Timestamp,
@@ -103,31 +103,31 @@ pub(super) struct Surveyor<'a> {
 pub(super) fn with_survey<R>(
     partitions: &Partitions,
     hub: HubId,
-    act: impl FnOnce(&mut Surveyor<'_>) -> R,
+    act: impl FnOnce(&mut Scanner<'_>) -> R,
 ) -> R {
     let streams = partitions.worker_streams().streams(Some(hub));
     let hosted = partitions.all_hosted();
     // In the order of the ids. No other code holds two of these locks.
     let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.core.lock()));
-    let mut surveyor = Surveyor {
+    let mut scanner = Scanner {
         partitions: &hosted,
         real: partitions.clock().now(),
         cores,
         hub,
         has_worker_clock: streams.iter().any(|it| it.spec.capabilities.computes_turns),
     };
-    act(&mut surveyor)
+    act(&mut scanner)
 }
 
-impl Surveyor<'_> {
+impl Scanner<'_> {
     /// Surveys the task hub, whose clock is ahead by `offset`.
     pub(super) fn survey(
         &mut self,
         (offset, depth): (Duration, Depth),
         awaited: &BTreeSet<InstanceId>,
-    ) -> Survey {
+    ) -> HubScan {
         let mut reader = Reader {
-            survey: Survey::default(),
+            survey: HubScan::default(),
             hub: self.hub,
             real: self.real,
             now: self.real + offset,
@@ -170,7 +170,7 @@ impl Surveyor<'_> {
 
 /// A survey in progress.
 struct Reader<'a> {
-    survey: Survey,
+    survey: HubScan,
     hub: HubId,
     real: Timestamp,
     /// The task hub's time.

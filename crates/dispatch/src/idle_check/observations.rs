@@ -25,7 +25,7 @@ type Key = (HubId, WorkKind, Class);
 
 /// Tracks the idle streams beside each class, for as long as it is overdue in every round.
 #[derive(Debug, Default)]
-pub(super) struct Sightings {
+pub(super) struct Observations {
     round: u64,
     classes: HashMap<Key, Asked>,
 }
@@ -34,11 +34,11 @@ pub(super) struct Sightings {
 struct Asked {
     round: u64,
     /// The streams that the nodes have named then.
-    streams: Vec<Sighting>,
+    streams: Vec<Observation>,
 }
 
 #[derive(Debug)]
-struct Sighting {
+struct Observation {
     stream: StreamAddress,
     /// Number of rounds in a row in which it was named.
     rounds: u32,
@@ -59,7 +59,7 @@ fn key(overdue: &OverdueClass) -> Key {
     (overdue.instance.hub, overdue.kind, overdue.class.clone())
 }
 
-impl Sightings {
+impl Observations {
     /// Returns the classes to ask for, out of the overdue ones of all partitions; `None` if no work is overdue.
     pub(super) fn begin_round(
         &mut self,
@@ -121,7 +121,7 @@ impl Sightings {
                         is_repeated: earlier.is_some_and(|it| it.is_due),
                     });
                 }
-                streams.push(Sighting {
+                streams.push(Observation {
                     stream,
                     rounds,
                     is_due,
@@ -163,17 +163,17 @@ mod tests {
     /// Runs a round for each letter: `a` and `b` are streams that have long been idle, `c` is one that is free for a moment, and in `-`
     /// only other work is overdue. Returns `!` for each round in which the work is due, and `r` if it is so again.
     fn verdicts(rounds: &str) -> String {
-        let mut sightings = Sightings::default();
+        let mut observations = Observations::default();
         let verdict = |letter| {
             let work = overdue(if letter == '-' { "Other" } else { "Charge" }, 9);
-            let classes = sightings.begin_round(vec![work]).expect("overdue");
+            let classes = observations.begin_round(vec![work]).expect("overdue");
             let streams = match letter {
                 'a' => vec![idle(0, 1, 60)],
                 'b' => vec![idle(0, 2, 60)],
                 'c' => vec![idle(0, 3, 0)],
                 _ => Vec::new(),
             };
-            match &sightings.end_round(&classes, &streams)[..] {
+            match &observations.end_round(&classes, &streams)[..] {
                 [] => '.',
                 [due] if due.is_repeated => 'r',
                 _ => '!',
@@ -198,20 +198,20 @@ mod tests {
 
     #[test]
     fn partitions_share_a_class_and_the_longest_wait_counts() {
-        let mut sightings = Sightings::default();
-        let classes = sightings.begin_round(vec![overdue("A", 3), overdue("A", 7)]);
+        let mut observations = Observations::default();
+        let classes = observations.begin_round(vec![overdue("A", 3), overdue("A", 7)]);
         assert_eq!(classes, Some(vec![overdue("A", 7)]));
-        assert_eq!(sightings.begin_round(Vec::new()), None);
+        assert_eq!(observations.begin_round(Vec::new()), None);
     }
 
     #[test]
     fn a_lasting_backlog_is_asked_for_in_every_fifth_round() {
-        let mut sightings = Sightings::default();
+        let mut observations = Observations::default();
         let asked = (1..=20).filter(|round| {
             let mut work = vec![overdue("A", 9)];
             work.extend((*round >= 3).then(|| overdue("B", 9)));
-            let classes = sightings.begin_round(work).expect("overdue");
-            sightings.end_round(&classes, &[]);
+            let classes = observations.begin_round(work).expect("overdue");
+            observations.end_round(&classes, &[]);
             !classes.is_empty()
         });
         assert_eq!(Vec::from_iter(asked), [1, 3, 5, 10, 15, 20]);
@@ -221,18 +221,18 @@ mod tests {
     fn many_classes_without_an_idle_stream_do_not_hide_one() {
         // The others have no worker, or one that is always free for a moment.
         for is_free in [false, true] {
-            let mut sightings = Sightings::default();
+            let mut observations = Observations::default();
             let others = (0..5 * CLASSES_MAX).map(|it| overdue(&it.to_string(), 100));
             let work = Vec::from_iter(others.chain([overdue("Last", 2)]));
             let is_found = (0..30).any(|round| {
-                let classes = sightings.begin_round(work.clone()).expect("overdue");
+                let classes = observations.begin_round(work.clone()).expect("overdue");
                 assert!(classes.len() <= CLASSES_MAX);
                 let streams = classes.iter().enumerate().filter_map(|(index, it)| {
                     let last = (&*it.class.name == "Last").then(|| idle(index, 1, 60));
                     last.or(is_free.then(|| idle(index, 2 + round, 0)))
                 });
                 let streams = Vec::from_iter(streams);
-                !sightings.end_round(&classes, &streams).is_empty()
+                !observations.end_round(&classes, &streams).is_empty()
             });
             assert!(is_found, "{is_free}");
         }
