@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_refused() {
+    fn other_files_are_rejected() {
         assert!(arch(b"#!/bin/sh\n").is_err());
         let missing = find("libmissing.so", Arch::HOST, &["/lib".into()]);
         let error = missing.expect_err("there is no such library").to_string();

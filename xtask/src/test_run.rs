@@ -49,7 +49,7 @@ use self::{
     schedule::Schedule,
     selection::Plan,
     shared_target::SharedTarget,
-    verdict::{ExpectedSkips, Verdict},
+    verdict::{ExpectedSkips, PhaseResult},
 };
 use crate::{
     build_env::{self, BuildEnv, Profile},
@@ -210,7 +210,7 @@ impl Run {
                     let finished = finished.clone();
                     scope.spawn(move || {
                         let started = Instant::now();
-                        let failed = |error| (Verdict::of_error(error), Duration::ZERO);
+                        let failed = |error| (PhaseResult::of_error(error), Duration::ZERO);
                         let (verdict, cpu) = self.one(phase).unwrap_or_else(failed);
                         let elapsed = started.elapsed();
                         let sent = finished.send((phase, verdict, Times { elapsed, cpu }));
@@ -250,11 +250,11 @@ impl Run {
     }
 
     /// Runs a phase, and returns its verdict and its CPU time.
-    fn one(&self, phase: &Phase) -> Result<(Verdict, Duration)> {
+    fn one(&self, phase: &Phase) -> Result<(PhaseResult, Duration)> {
         let mut log = Log::create(self.log_of(phase.name), phase.time_limit())?;
         let counts = phase.run(self, &mut log);
         let expected = self.expected_skips.as_ref();
-        let verdict = Verdict::of(phase, counts, &log.read()?, expected);
+        let verdict = PhaseResult::of(phase, counts, &log.read()?, expected);
         Ok((verdict, log.cpu_time()))
     }
 }

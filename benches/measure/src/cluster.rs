@@ -169,7 +169,7 @@ mod tests {
     fn parse(line: &str) -> Result<ClusterArgs, String> {
         Cli::try_parse_from(line.split(' '))
             .map(|cli| cli.args)
-            .map_err(|refusal| refusal.to_string())
+            .map_err(|rejection| rejection.to_string())
     }
 
     #[test]
@@ -189,8 +189,8 @@ mod tests {
             ("cluster --entries 0", "entries"),
             ("cluster --rate=-1", "rate"),
         ] {
-            let refusal = parse(line).expect_err(line);
-            assert!(refusal.contains(says), "{line}: {refusal}");
+            let rejection = parse(line).expect_err(line);
+            assert!(rejection.contains(says), "{line}: {rejection}");
         }
     }
 }

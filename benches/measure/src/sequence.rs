@@ -413,9 +413,9 @@ mod tests {
             .expect("it is well-formed");
         let steps = series.map(|series| series.orchestrations * series.steps);
         assert_eq!(steps, [1_000; 3]);
-        let refusal = parse("sequence --steps 10 --base-steps 11").series();
+        let rejection = parse("sequence --steps 10 --base-steps 11").series();
         assert!(
-            refusal
+            rejection
                 .expect_err("no whole series fits")
                 .to_string()
                 .contains("--base-steps 11")

@@ -29,8 +29,8 @@ pub struct Record {
     pub sightings: Vec<Sighting>,
     /// Reads that missed a start that had been acknowledged before they began.
     pub stale_reads: Vec<String>,
-    /// Refusals of calls that the fault does not explain.
-    pub refusals: Vec<String>,
+    /// Rejections of calls that the fault does not explain.
+    pub rejections: Vec<String>,
     /// Work that did not end in time.
     pub unfinished: Vec<String>,
     /// Final histories as read again after a restart, by instance. Empty if there was no such restart.

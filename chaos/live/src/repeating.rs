@@ -25,8 +25,8 @@ const LATER: Duration = Duration::from_millis(300);
 
 /// Text that the process prints for each activity that it completed more than once.
 pub const ANSWERED_AGAIN: &str = "completed again";
-/// Text that it prints if a completion was refused.
-pub const REFUSED: &str = "a completion was refused";
+/// Text that it prints if a completion was rejected.
+pub const REJECTED: &str = "a completion was refused";
 
 /// Works until the process ends.
 ///
@@ -109,7 +109,7 @@ async fn send(client: &Client, response: ActivityResponse) -> bool {
         // The node has ended or lost its leadership. The activity is delivered again.
         Err(failure) if failure.is_transient() => false,
         Err(failure) => {
-            println!("{REFUSED}: {failure}");
+            println!("{REJECTED}: {failure}");
             false
         }
     }

@@ -62,7 +62,7 @@ fn ways_are_cut_and_joined_and_nothing_is_left() {
             drop(network);
         }
         // Without the permission, nothing can be created, and nothing may be left half created either.
-        Err(refused) => println!("no namespaces here: {refused:#}"),
+        Err(rejected) => println!("no namespaces here: {rejected:#}"),
     }
     assert_eq!(interfaces_of(id), 0);
     let namespaces = std::fs::read_dir("/run/netns")

@@ -20,7 +20,7 @@ use crate::plan::{ClientOp, ClientScript, Numbered, Quirk};
 use crate::rng::Rng;
 use crate::sabotage::{self, Sabotage};
 use crate::script_progress::{Progress, Stories};
-use crate::trace_event::{Answer, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, TraceEvent};
 use crate::world::{HUB, World};
 
 pub(crate) use export::{Export, check_export};
@@ -165,10 +165,12 @@ impl Client {
         while !progress.started {
             let request = self.start_request(input, 0, progress.not_before);
             match self.call(request).await {
-                Answer::Done => progress.started = true,
-                Answer::NotDone | Answer::Unknown => self.pause(1, 300).await,
+                ClientResponse::Done => progress.started = true,
+                ClientResponse::NotDone | ClientResponse::Unknown => self.pause(1, 300).await,
                 // The invariants judge this response.
-                Answer::Exists | Answer::NotFound | Answer::Ended => self.pause(100, 1_000).await,
+                ClientResponse::Exists | ClientResponse::NotFound | ClientResponse::Ended => {
+                    self.pause(100, 1_000).await
+                }
             }
             self.save(progress);
         }
@@ -210,7 +212,7 @@ impl Client {
         }
         self.until_done(resume.clone(), progress).await;
         // A suspension without a response may be applied later.
-        while !self.world.healed() || self.call(resume.clone()).await != Answer::Done {
+        while !self.world.healed() || self.call(resume.clone()).await != ClientResponse::Done {
             self.pause(1_000, 1_000).await;
         }
     }
@@ -240,7 +242,7 @@ impl Client {
             progress.steps += 1;
             self.save(progress);
             match self.call(request).await {
-                Answer::NotFound => {
+                ClientResponse::NotFound => {
                     *progress = retry;
                     self.pause(100, 500).await;
                 }
@@ -279,7 +281,7 @@ impl Client {
         let request = self.start_request(&input.at(times + 1), 0, None);
         while !progress.closed {
             match self.call(request.clone()).await {
-                Answer::Done | Answer::Exists => progress.closed = true,
+                ClientResponse::Done | ClientResponse::Exists => progress.closed = true,
                 _ => self.pause(50, 500).await,
             }
             self.save(progress);
@@ -290,7 +292,7 @@ impl Client {
         while !progress.closed {
             // An attempt without a response may have ended the instance.
             let answer = self.call(request.clone()).await;
-            progress.closed = matches!(answer, Answer::Done | Answer::Ended);
+            progress.closed = matches!(answer, ClientResponse::Done | ClientResponse::Ended);
             self.save(progress);
             if !progress.closed {
                 self.pause(50, 500).await;
@@ -317,11 +319,11 @@ impl Client {
         ended == Some(Status::Completed)
     }
 
-    async fn call(&mut self, request: Request) -> Answer {
+    async fn call(&mut self, request: Request) -> ClientResponse {
         self.call_with(request, None).await
     }
 
-    async fn call_with(&mut self, request: Request, reuse: Reuse) -> Answer {
+    async fn call_with(&mut self, request: Request, reuse: Reuse) -> ClientResponse {
         let call = self.world.number();
         self.world.note(TraceEvent::Asked {
             call,
@@ -334,9 +336,9 @@ impl Client {
         let answer = match sabotage {
             Sabotage::EarlyAnswer => {
                 tokio::spawn(sending);
-                Answer::Done
+                ClientResponse::Done
             }
-            Sabotage::LostSignal if is_signal && self.rng.percent(30) => Answer::Done,
+            Sabotage::LostSignal if is_signal && self.rng.percent(30) => ClientResponse::Done,
             _ => sending.await,
         };
         self.world.note(TraceEvent::Answered {

@@ -96,7 +96,7 @@ pub(crate) fn config(plan: &Plan) -> Config {
     config.work_items.entity_lease_max = Duration::from_secs(30);
     if plan.has_mismatches {
         config.hubs.on_code_mismatch = OnCodeMismatch::Hold;
-        // Streams outlast the faults, and then have to run the items that they have refused.
+        // Streams outlast the faults, and then have to run the items that they have rejected.
         config.work_items.park_retry = Duration::from_secs(10);
     }
     if plan.without_tokens {

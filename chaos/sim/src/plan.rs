@@ -43,7 +43,7 @@ pub struct Plan {
     pub entries_in_flight_max: usize,
     /// Maximum number of commands in a log entry.
     pub entry_commands_max: usize,
-    /// Bytes of waiting commands beyond which new work is refused.
+    /// Bytes of waiting commands beyond which new work is rejected.
     pub queue_bytes_max: usize,
     /// Longest sync of the disk, in milliseconds; most are shorter.
     pub sync_millis: u64,
@@ -91,7 +91,7 @@ pub enum Quirk {
     /// Its client suspends and resumes it during its first turn.
     Suspended,
     /// Some or all workers give back its items of this kind, every time.
-    Refused(WorkKind),
+    Rejected(WorkKind),
     /// A worker may freeze when it gets its turn.
     Freezes,
 }
@@ -133,7 +133,7 @@ pub enum ClientOp {
     End {
         /// Input of the orchestration.
         input: String,
-        /// Whether to request a forced termination first, which is refused in a critical section.
+        /// Whether to request a forced termination first, which is rejected in a critical section.
         force: bool,
     },
     /// Raises events for an instance that another script starts.

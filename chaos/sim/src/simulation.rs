@@ -121,11 +121,11 @@ impl Simulation {
         };
         let until = self.rng.millis(1, longest);
         let fate = match self.rng.below(10) {
-            0..3 => Fate::DiskStops(self.rng.below(500)),
-            3 => Fate::SyncFails(self.rng.between(1, 60)),
-            4 => Fate::Ends(Ending::Stopped),
-            5 | 6 => Fate::Ends(Ending::Killed),
-            _ => Fate::Ends(Ending::PowerLost),
+            0..3 => PlannedEnd::DiskStops(self.rng.below(500)),
+            3 => PlannedEnd::SyncFails(self.rng.between(1, 60)),
+            4 => PlannedEnd::Ends(Ending::Stopped),
+            5 | 6 => PlannedEnd::Ends(Ending::Killed),
+            _ => PlannedEnd::Ends(Ending::PowerLost),
         };
         let life = Life::begin(self);
         let ending = panics::block_on(&life.runtime, life.live_until(until, fate));
@@ -165,7 +165,7 @@ impl Simulation {
 
 /// Planned end of a process.
 #[derive(Clone, Copy, Debug)]
-enum Fate {
+enum PlannedEnd {
     /// It ends in this way when its time is over.
     Ends(Ending),
     /// The disk halts after this many changes, perhaps in the middle of a write.
@@ -174,7 +174,7 @@ enum Fate {
     SyncFails(u64),
 }
 
-impl Fate {
+impl PlannedEnd {
     fn is_a_broken_disk(self) -> bool {
         matches!(self, Self::DiskStops(_) | Self::SyncFails(_))
     }
@@ -226,13 +226,13 @@ impl Life {
         }
     }
 
-    async fn live_until(&self, until: Duration, fate: Fate) -> Ending {
+    async fn live_until(&self, until: Duration, fate: PlannedEnd) -> Ending {
         let world = &self.world;
         world.clock().boot(self.down);
         match fate {
-            Fate::DiskStops(after) => world.disk().files.halt_after(after),
-            Fate::SyncFails(nth) => world.disk().files.fail_sync(nth),
-            Fate::Ends(_) => self.fill_the_disk(),
+            PlannedEnd::DiskStops(after) => world.disk().files.halt_after(after),
+            PlannedEnd::SyncFails(nth) => world.disk().files.fail_sync(nth),
+            PlannedEnd::Ends(_) => self.fill_the_disk(),
         }
         let excused = fate.is_a_broken_disk();
         let living = async {
@@ -244,7 +244,7 @@ impl Life {
         };
         let dies = async {
             match fate {
-                Fate::Ends(Ending::Stopped) => std::future::pending().await,
+                PlannedEnd::Ends(Ending::Stopped) => std::future::pending().await,
                 _ => tokio::time::sleep(until).await,
             }
         };
@@ -253,12 +253,12 @@ impl Life {
             biased;
             () = world.until_broken() => {}
             reason = self.faults.first() => world.note(TraceEvent::Fault { reason, excused }),
-            () = dies => if let Fate::Ends(as_planned) = fate {
+            () = dies => if let PlannedEnd::Ends(as_planned) = fate {
                 ending = as_planned;
             },
             lived = living => match lived {
                 Ok(()) => ending = Ending::Stopped,
-                Err(reason) => world.note(TraceEvent::Refused { reason, excused }),
+                Err(reason) => world.note(TraceEvent::Rejected { reason, excused }),
             },
         }
         world.clock().halt();
@@ -278,7 +278,7 @@ impl Life {
             lived = living => match lived {
                 Ok(lived) => Some(lived),
                 Err(reason) => {
-                    self.world.note(TraceEvent::Refused { reason, excused: false });
+                    self.world.note(TraceEvent::Rejected { reason, excused: false });
                     None
                 }
             },

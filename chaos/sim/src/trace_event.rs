@@ -20,8 +20,8 @@ pub enum AtWorker {
         host: u64,
         /// The orchestrations and activities in its filters; `None` if it has none.
         names: Option<Vec<&'static str>>,
-        /// Whether it gives back the items of [`Quirk::Refused`](crate::plan::Quirk::Refused).
-        refuses: bool,
+        /// Whether it gives back the items of [`Quirk::Rejected`](crate::plan::Quirk::Rejected).
+        rejects: bool,
         /// Whether it supports schedules.
         has_schedules: bool,
     },
@@ -85,7 +85,7 @@ pub enum TraceEvent {
         life: u32,
     },
     /// A process cannot start.
-    Refused {
+    Rejected {
         /// The reason.
         reason: String,
         /// Whether the disk was made to fail on purpose.
@@ -116,7 +116,7 @@ pub enum TraceEvent {
         /// The request.
         request: Request,
         /// The response.
-        answer: Answer,
+        answer: ClientResponse,
     },
     /// A client reads an instance.
     Seen {
@@ -282,7 +282,7 @@ pub enum TraceEvent {
         definitions: Vec<Definition>,
     },
     /// A worker mishandles an item, or loses its stream.
-    Setback(Setback),
+    WorkerMishap(WorkerMishap),
     /// A process in a cluster leads a partition.
     Leads {
         /// The process.
@@ -410,7 +410,7 @@ pub enum InjectedFault {
 
 /// Mistake or mishap of a worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Setback {
+pub enum WorkerMishap {
     /// It loses its stream.
     StreamLost,
     /// It gives an item back.
@@ -418,7 +418,7 @@ pub enum Setback {
     /// It reports that its code cannot run an item.
     Mismatch,
     /// It gives back an item that it never runs.
-    Refused,
+    Rejected,
     /// It does nothing for longer than the patience for turns.
     Frozen,
     /// Its answer without a token does not count until another one confirms it.
@@ -550,7 +550,7 @@ impl Said {
 
 /// Response to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ClientResponse {
     /// The request was applied.
     Done,
     /// There is no such instance.

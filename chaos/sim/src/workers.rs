@@ -28,7 +28,7 @@ use crate::orchestrations::{ACTIVITIES, ORCHESTRATIONS};
 use crate::plan::Quirk;
 use crate::rng::Rng;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Arrival, AtWorker, Setback, TraceEvent};
+use crate::trace_event::{Arrival, AtWorker, TraceEvent, WorkerMishap};
 use crate::world::World;
 
 pub(crate) use deliveries::Deliveries;
@@ -47,8 +47,8 @@ const SLEEPY_FOR: Duration = Duration::from_secs(5);
 pub(crate) struct WorkerPlan {
     /// The orchestrations and activities in its filters; `None` if it has none.
     pub(crate) names: Option<Vec<&'static str>>,
-    /// Whether it gives back the items of [`Quirk::Refused`], every time.
-    pub(crate) refuses: bool,
+    /// Whether it gives back the items of [`Quirk::Rejected`], every time.
+    pub(crate) rejects: bool,
     /// For how long it does nothing after it has got an item of [`Quirk::Freezes`]. That happens once.
     pub(crate) freezes_for: Option<Duration>,
     /// How long after its node it starts.
@@ -133,7 +133,8 @@ impl Worker {
             self.world
                 .note_at_worker(|| AtWorker::Stops { stream: number });
         }
-        self.world.note(TraceEvent::Setback(Setback::StreamLost));
+        self.world
+            .note(TraceEvent::WorkerMishap(WorkerMishap::StreamLost));
         // While the connection is open, the items that have effects stay leased.
         if self.rng.percent(30) {
             sleep(self.rng.millis(0, 1_000)).await;
@@ -173,7 +174,7 @@ impl Worker {
             stream,
             host: self.frontend.recorder.process.node,
             names: self.plan.names.clone(),
-            refuses: self.plan.refuses,
+            rejects: self.plan.rejects,
             has_schedules: self.plan.has_schedules,
         });
         (stream, opened.expect("a valid request").into_inner())
@@ -214,13 +215,14 @@ impl Worker {
         if let (Some(Quirk::Freezes), Some(time)) = (quirk, self.plan.freezes_for)
             && self.thaws.set(Instant::now() + time).is_ok()
         {
-            self.world.note(TraceEvent::Setback(Setback::Frozen));
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::Frozen));
         }
         Some(Handler {
             world: self.world.clone(),
             frontend: self.frontend.clone(),
             rng: Rng::new(self.rng.roll(), "handler"),
-            is_refused: self.plan.refuses && quirk == Some(Quirk::Refused(item.kind())),
+            is_rejected: self.plan.rejects && quirk == Some(Quirk::Rejected(item.kind())),
             thaws: self.thaws.clone(),
             delivery,
         })

@@ -424,20 +424,20 @@ fn coverage_of_mishap(mishap: &InjectedFault) -> &'static str {
 
 /// Returns the kind as which an event counts. Tests require all kinds, because a run without faults proves nothing.
 fn coverage(moment: &TraceEvent) -> Option<&'static str> {
-    use crate::trace_event::{Answer, EntityView, Request, Setback};
+    use crate::trace_event::{ClientResponse, EntityView, Request, WorkerMishap};
     Some(match moment {
         TraceEvent::Down(Ending::Stopped) => "stopped",
         TraceEvent::Down(Ending::Killed) => "killed",
         TraceEvent::Down(Ending::PowerLost) => "power lost",
-        TraceEvent::Fault { .. } | TraceEvent::Refused { .. } => "disk failed",
+        TraceEvent::Fault { .. } | TraceEvent::Rejected { .. } => "disk failed",
         TraceEvent::ClockSet(by) if *by < 0 => "clock set back",
         TraceEvent::ClockSet(_) => "clock set forward",
-        TraceEvent::Setback(Setback::StreamLost) => "stream lost",
-        TraceEvent::Setback(Setback::Abandoned) => "item abandoned",
-        TraceEvent::Setback(Setback::Mismatch) => "code mismatch",
-        TraceEvent::Setback(Setback::Refused) => "item refused for good",
-        TraceEvent::Setback(Setback::Frozen) => "worker frozen",
-        TraceEvent::Setback(Setback::Unconfirmed) => "answer unconfirmed",
+        TraceEvent::WorkerMishap(WorkerMishap::StreamLost) => "stream lost",
+        TraceEvent::WorkerMishap(WorkerMishap::Abandoned) => "item abandoned",
+        TraceEvent::WorkerMishap(WorkerMishap::Mismatch) => "code mismatch",
+        TraceEvent::WorkerMishap(WorkerMishap::Rejected) => "item refused for good",
+        TraceEvent::WorkerMishap(WorkerMishap::Frozen) => "worker frozen",
+        TraceEvent::WorkerMishap(WorkerMishap::Unconfirmed) => "answer unconfirmed",
         TraceEvent::TaskQueue { definitions, .. } => match &definitions[..] {
             [.., old, new] if old.pause.is_some() && new.pause.is_none() => "task queue resumed",
             [.., old, new] if old.limits != new.limits => "limit changed",
@@ -447,20 +447,20 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::AtWorker(AtWorker::Stops { .. }) => "worker stopped",
         TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == SCHEDULED => "schedule run",
         TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == MAIL => "large item",
-        TraceEvent::Setback(Setback::Forgotten) => "item forgotten",
-        TraceEvent::Setback(Setback::Repeated) => "answer repeated",
-        TraceEvent::Setback(Setback::Stale) => "answer stale",
-        TraceEvent::Setback(Setback::NoOutcome) => "answer without outcome",
+        TraceEvent::WorkerMishap(WorkerMishap::Forgotten) => "item forgotten",
+        TraceEvent::WorkerMishap(WorkerMishap::Repeated) => "answer repeated",
+        TraceEvent::WorkerMishap(WorkerMishap::Stale) => "answer stale",
+        TraceEvent::WorkerMishap(WorkerMishap::NoOutcome) => "answer without outcome",
         TraceEvent::Answered {
-            answer: Answer::Unknown,
+            answer: ClientResponse::Unknown,
             ..
         } => "call without outcome",
         TraceEvent::Answered {
-            answer: Answer::NotDone,
+            answer: ClientResponse::NotDone,
             ..
         } => "call refused",
         TraceEvent::Answered {
-            answer: Answer::Exists,
+            answer: ClientResponse::Exists,
             ..
         } => "start refused",
         TraceEvent::Survived { .. } => "survived",
@@ -470,12 +470,12 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::ActivityTaken { .. } => "activity taken",
         TraceEvent::BatchOut { .. } => BATCH_OUT,
         TraceEvent::BatchTaken { .. } => "batch taken",
-        TraceEvent::Setback(Setback::BatchForgotten) => "batch lost",
-        TraceEvent::Setback(Setback::BatchInPart) => "batch partly done",
-        TraceEvent::Setback(Setback::BatchFailed) => "batch not run",
-        TraceEvent::Setback(Setback::EarlyTurnDropped) => "early turn dropped",
-        TraceEvent::Setback(Setback::BatchStale) => "batch stale",
-        TraceEvent::Setback(Setback::HandedOutLate) => "item handed out late",
+        TraceEvent::WorkerMishap(WorkerMishap::BatchForgotten) => "batch lost",
+        TraceEvent::WorkerMishap(WorkerMishap::BatchInPart) => "batch partly done",
+        TraceEvent::WorkerMishap(WorkerMishap::BatchFailed) => "batch not run",
+        TraceEvent::WorkerMishap(WorkerMishap::EarlyTurnDropped) => "early turn dropped",
+        TraceEvent::WorkerMishap(WorkerMishap::BatchStale) => "batch stale",
+        TraceEvent::WorkerMishap(WorkerMishap::HandedOutLate) => "item handed out late",
         TraceEvent::InjectedFault(mishap) => return Some(coverage_of_mishap(mishap)),
         TraceEvent::Leads { .. } => "elected",
         TraceEvent::Travelled { .. } => "item taken elsewhere",
@@ -498,7 +498,7 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         } => "signal repeated",
         TraceEvent::Answered {
             request,
-            answer: Answer::Done,
+            answer: ClientResponse::Done,
             ..
         } => match request {
             Request::Signal { due: Some(_), .. } => "signal delayed",

@@ -80,7 +80,7 @@ impl Endings for StreamEndings {
         if !is_stream(call.path) {
             return None;
         }
-        // If there is no valid name, the service refuses the call at once.
+        // If there is no valid name, the service rejects the call at once.
         let hub = HubName::parse(call.headers.get("taskhub")?.to_str().ok()?).ok()?;
         let registry = self.registry.clone();
         let draining = self.stopping.draining.clone();

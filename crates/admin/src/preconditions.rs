@@ -1,6 +1,6 @@
 //! Checks whether a change that an operator requests is allowed in the present state of the cluster.
 //!
-//! | requested state | refused |
+//! | requested state | rejected |
 //! |---|---|
 //! | active | while the node is leaving |
 //! | draining | if no other node could lead its partitions |
@@ -23,9 +23,9 @@ use longhaul_types::limits::PARTITIONS_MAX;
 /// The time that a new member has to answer its first ping.
 const FIRST_CONTACT: Duration = Duration::from_secs(5);
 
-/// The reason why a change is refused.
+/// The reason why a change is rejected.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum Rejected {
     /// The node or partition does not exist.
     Unknown(String),
     /// The present state does not allow it. The text says what to do first.
@@ -47,7 +47,7 @@ pub(super) struct Cluster<'a> {
 
 impl Cluster<'_> {
     /// Returns the member that a request refers to.
-    pub(super) fn find(&self, called: &NodeRef) -> Result<(NodeId, &Member), Refused> {
+    pub(super) fn find(&self, called: &NodeRef) -> Result<(NodeId, &Member), Rejected> {
         let members = &self.catalog.members;
         let found = match called {
             NodeRef::Id(id) => Some(NodeId(*id)),
@@ -55,7 +55,7 @@ impl Cluster<'_> {
         };
         let found = found.and_then(|node| Some((node, members.get(node)?)));
         found.ok_or_else(|| {
-            Refused::Unknown(match called {
+            Rejected::Unknown(match called {
                 NodeRef::Id(id) => {
                     format!("no member of the cluster has ID {id}; IDs of removed nodes are never reused")
                 }
@@ -85,13 +85,13 @@ impl Cluster<'_> {
         (node, member): (NodeId, &Member),
         wanted: MemberState,
         only_if_down: bool,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         if member.state == wanted {
             return Ok(());
         }
         let name = &member.described.name;
         if only_if_down && !self.is_down(node) {
-            return Err(Refused::NotNow(format!(
+            return Err(Rejected::NotNow(format!(
                 "{name} is up, or not known to be down; stop it before you replace it, or decommission it"
             )));
         }
@@ -99,7 +99,7 @@ impl Cluster<'_> {
             (
                 MemberState::Leaving | MemberState::Gone,
                 MemberState::Active | MemberState::Draining,
-            ) => Err(Refused::NotNow(format!(
+            ) => Err(Rejected::NotNow(format!(
                 "{name} is leaving, which is final; once it is gone, it can join again with an empty data directory"
             ))),
             (_, MemberState::Draining) => self.may_drain(node, name),
@@ -109,21 +109,21 @@ impl Cluster<'_> {
         }
     }
 
-    fn may_drain(&self, node: NodeId, name: &str) -> Result<(), Refused> {
+    fn may_drain(&self, node: NodeId, name: &str) -> Result<(), Rejected> {
         let mut others = self.catalog.members.present();
         let leads = others.any(|(other, member)| {
             other != node && member.state == MemberState::Active && !self.is_down(other)
         });
         match leads {
             true => Ok(()),
-            false => Err(Refused::NotNow(format!(
+            false => Err(Rejected::NotNow(format!(
                 "no other node is active and up to lead instead of {name}; resume or start one first"
             ))),
         }
     }
 
     /// Checks that enough other nodes can hold the replicas of a node that leaves.
-    fn may_leave(&self, node: NodeId, name: &str) -> Result<(), Refused> {
+    fn may_leave(&self, node: NodeId, name: &str) -> Result<(), Rejected> {
         let plans = &self.catalog.plans;
         let holds = plans
             .iter()
@@ -135,7 +135,7 @@ impl Cluster<'_> {
         }
         let missing = needed - others;
         let nodes = if missing == 1 { "node" } else { "nodes" };
-        Err(Refused::NotNow(format!(
+        Err(Rejected::NotNow(format!(
             "each partition has {needed} replicas, and without {name} only {others} nodes that are up could hold them: \
              {missing} {nodes} must join, or come back, first"
         )))
@@ -171,15 +171,15 @@ impl Cluster<'_> {
             && self.catalog.held_by(node).next().is_none()
     }
 
-    fn may_go(&self, node: NodeId, member: &Member) -> Result<(), Refused> {
+    fn may_go(&self, node: NodeId, member: &Member) -> Result<(), Rejected> {
         let name = &member.described.name;
         match self.catalog.held_by(node).count() {
             0 if member.state == MemberState::Leaving => Ok(()),
-            0 => Err(Refused::NotNow(format!(
+            0 => Err(Rejected::NotNow(format!(
                 "{name} is {}; decommission it, and it is removed once it holds no replicas",
                 member.state
             ))),
-            held => Err(Refused::NotNow(format!(
+            held => Err(Rejected::NotNow(format!(
                 "{name} still holds replicas of {held} partitions; decommission it, and it is removed once it holds no \
                  replicas"
             ))),
@@ -191,29 +191,29 @@ impl Cluster<'_> {
         &self,
         partition: u32,
         (node, member): (NodeId, &Member),
-    ) -> Result<PartitionId, Refused> {
+    ) -> Result<PartitionId, Rejected> {
         let name = &member.described.name;
         let id = self.partition(partition)?;
         let plan = &self.catalog.plans[usize::from(id.0)];
         if !plan.voters.contains(&node) {
-            return Err(Refused::NotNow(format!(
+            return Err(Rejected::NotNow(format!(
                 "{name} has no voting replica of partition {partition}, so it cannot lead it"
             )));
         }
         if member.state != MemberState::Active {
-            return Err(Refused::NotNow(format!(
+            return Err(Rejected::NotNow(format!(
                 "{name} is {}, and only active nodes lead partitions",
                 member.state
             )));
         }
         if self.is_down(node) {
-            return Err(Refused::NotNow(format!("{name} is down")));
+            return Err(Rejected::NotNow(format!("{name} is down")));
         }
         Ok(id)
     }
 
     /// Returns the split of a partition if it is in progress or can begin.
-    pub(super) fn may_split(&self, partition: u32) -> Result<Split, Refused> {
+    pub(super) fn may_split(&self, partition: u32) -> Result<Split, Rejected> {
         let id = self.partition(partition)?;
         let MetaStatus {
             contacts: nodes,
@@ -244,15 +244,15 @@ impl Cluster<'_> {
             Some(Obstacle::NotCurrent(node)) => format!("its replica on {} is down or behind; start that node, or wait for it", name(node)),
             Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; free up space there", name(node)),
         };
-        Err(Refused::NotNow(format!(
+        Err(Rejected::NotNow(format!(
             "partition {id} cannot be split: {reason}"
         )))
     }
 
-    fn partition(&self, number: u32) -> Result<PartitionId, Refused> {
+    fn partition(&self, number: u32) -> Result<PartitionId, Rejected> {
         let map = &self.catalog.map;
         let unknown = || {
-            Refused::Unknown(format!(
+            Rejected::Unknown(format!(
                 "partition {number} does not exist; run `longhaul partition list`"
             ))
         };

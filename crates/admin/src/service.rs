@@ -21,7 +21,7 @@ use super::backup::{Coordinator, PartStream, Sealing, status};
 use super::cluster_source::{Cluster, Leaders};
 use super::cluster_work::ClusterWork;
 use super::nodes::Nodes;
-use super::preconditions::{self, NodeRef, Refused};
+use super::preconditions::{self, NodeRef, Rejected};
 use super::view::ClusterView;
 use super::work_findings::{self, FAILING_WINDOW};
 use super::{Safeguards, health, lost_majority, missing_nodes, schedule_monitor, task_queues};
@@ -289,16 +289,16 @@ impl Admin for Service {
                 gone: true,
             }));
         }
-        let node = cluster.find(&called).map_err(refused)?;
+        let node = cluster.find(&called).map_err(rejected)?;
         let allowed = cluster.check_transition(node, wanted, request.only_if_down);
-        allowed.map_err(refused)?;
+        allowed.map_err(rejected)?;
         let (node, _) = node;
         let command = Command::SetState {
             node,
             state: wanted,
         };
         match self.cluster.propose(command).await.map_err(unavailable)? {
-            Reply::Refused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+            Reply::Rejected(rejection) => Err(Status::failed_precondition(rejection.to_string())),
             Reply::Done | Reply::Joined(_) | Reply::Hub(_) => {
                 tracing::info!(node = node.0, state = %wanted, "an operator has changed the state of a node");
                 Ok(Response::new(wire::SetNodeStateResponse {
@@ -332,8 +332,8 @@ impl Admin for Service {
             catalog: &catalog,
             status: &status,
         };
-        let to = cluster.find(&called).map_err(refused)?;
-        let partition = cluster.may_lead(request.partition, to).map_err(refused)?;
+        let to = cluster.find(&called).map_err(rejected)?;
+        let partition = cluster.may_lead(request.partition, to).map_err(rejected)?;
         let (to, _) = to;
         let handed_over = self.cluster.transfer(partition, to).await;
         handed_over.map_err(|error| match error {
@@ -359,8 +359,8 @@ impl Admin for Service {
         };
         let split = cluster
             .may_split(request.get_ref().partition)
-            .map_err(refused)?;
-        if let Reply::Refused(_) = self
+            .map_err(rejected)?;
+        if let Reply::Rejected(_) = self
             .cluster
             .propose(Command::BeginSplit(split))
             .await
@@ -429,10 +429,10 @@ fn wanted(state: wire::NodeState) -> Result<MemberState, Status> {
     }
 }
 
-fn refused(refused: Refused) -> Status {
-    match refused {
-        Refused::Unknown(text) => Status::not_found(text),
-        Refused::NotNow(text) => Status::failed_precondition(text),
+fn rejected(rejected: Rejected) -> Status {
+    match rejected {
+        Rejected::Unknown(text) => Status::not_found(text),
+        Rejected::NotNow(text) => Status::failed_precondition(text),
     }
 }
 

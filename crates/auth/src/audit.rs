@@ -17,8 +17,8 @@ pub struct Noted {
     pub changes: Vec<Change>,
     /// The caller, if the call itself has signed it in.
     pub signed_in: Option<Identity>,
-    /// Why the call was refused.
-    pub refusal: Option<String>,
+    /// Why the call was rejected.
+    pub rejection: Option<String>,
 }
 
 /// The rule of a call, and what its path and headers name.
@@ -84,9 +84,9 @@ impl AuditNotes {
         self.edit(|noted| noted.signed_in = Some(identity.clone()));
     }
 
-    /// Notes why the call is refused.
-    pub fn refused(&self, reason: String) {
-        self.edit(|noted| noted.refusal = Some(reason));
+    /// Notes why the call is rejected.
+    pub fn rejected(&self, reason: String) {
+        self.edit(|noted| noted.rejection = Some(reason));
     }
 
     /// Returns and removes the notes.

@@ -1,4 +1,4 @@
-//! A caller with its rights, and the refusals that callers get.
+//! A caller with its rights, and the rejections that callers get.
 
 use std::sync::Arc;
 
@@ -188,7 +188,7 @@ mod tests {
     use crate::{Policy, Role};
 
     #[test]
-    fn refusals_name_caller_right_and_hub() {
+    fn rejections_name_caller_right_and_hub() {
         let caller = |anonymous| {
             Policy {
                 anonymous,
@@ -199,9 +199,9 @@ mod tests {
         let start = calls::rpc("/TaskHubSidecarService/StartInstance")
             .expect("known")
             .needs;
-        let refused = caller(Some(Role::Reader)).check(start, "orders");
+        let rejected = caller(Some(Role::Reader)).check(start, "orders");
         assert_eq!(
-            refused.expect_err("refused").0,
+            rejected.expect_err("refused").0,
             "permission denied: a caller without a credential needs the \"start\" permission \
              on task hub \"orders\" (granted: read)"
         );
@@ -209,9 +209,9 @@ mod tests {
         let backup = calls::rpc("/longhaul.admin.v1.Admin/Backup")
             .expect("known")
             .needs;
-        let refused = caller(Some(Role::Operator)).check(backup, "");
+        let rejected = caller(Some(Role::Operator)).check(backup, "");
         assert_eq!(
-            refused.expect_err("refused").0,
+            rejected.expect_err("refused").0,
             "permission denied: a caller without a credential needs the \"own\" permission \
              on the cluster (granted: observe, operate)"
         );

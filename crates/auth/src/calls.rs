@@ -1,6 +1,6 @@
 //! The rights that each call needs, and whether it is audited: one table for the checks, the reference page and the tests.
 //!
-//! A call that is missing here is refused, and a test finds it: `crates/server/tests/suite/node/access/calls.rs` compares
+//! A call that is missing here is rejected, and a test finds it: `crates/server/tests/suite/node/access/calls.rs` compares
 //! these lists with the services and routes of the server.
 
 mod http;
@@ -107,7 +107,7 @@ impl Needs {
             Self::AnyOf {
                 in_hub, on_cluster, ..
             },
-            Audited::IfRefused,
+            Audited::IfRejected,
         ) = (self, audit)
         {
             let changing =
@@ -133,8 +133,8 @@ pub struct Rule {
 /// When a call is written to the audit log, unless `auth.audit` asks for all calls or for none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audited {
-    /// Only if it is refused. Programs make such calls all the time.
-    IfRefused,
+    /// Only if it is rejected. Programs make such calls all the time.
+    IfRejected,
     /// Also if it ends, suspends or replaces something, or if a person makes it.
     IfItChanges,
     /// Always. The line has this verb as its action, unless the service notes what the call changes.
@@ -147,39 +147,39 @@ impl Audited {
     pub fn action(self) -> Option<&'static str> {
         match self {
             Self::Always(action) => Some(action),
-            Self::IfRefused | Self::IfItChanges => None,
+            Self::IfRejected | Self::IfItChanges => None,
         }
     }
 }
 
-use Audited::{Always, IfItChanges, IfRefused};
+use Audited::{Always, IfItChanges, IfRejected};
 
-const PUBLIC: Rule = Needs::Nothing.audited(IfRefused);
+const PUBLIC: Rule = Needs::Nothing.audited(IfRejected);
 const SIGN_IN: Rule = Needs::Nothing.audited(Always("sign in"));
 const SIGN_OUT: Rule = Needs::Nothing.audited(Always("sign out"));
 /// The rule of calls that every role may make, and of methods that do not exist.
-pub const ANY_ROLE: Rule = Needs::SignIn.audited(IfRefused);
-const READ: Rule = Needs::hub(&[Right::Read]).audited(IfRefused);
+pub const ANY_ROLE: Rule = Needs::SignIn.audited(IfRejected);
+const READ: Rule = Needs::hub(&[Right::Read]).audited(IfRejected);
 const START: Rule = Needs::hub(&[Right::Start]).audited(IfItChanges);
-const WORK: Rule = Needs::hub(&[Right::Work]).audited(IfRefused);
-const OBSERVE: Rule = Needs::cluster(&[Right::Observe]).audited(IfRefused);
+const WORK: Rule = Needs::hub(&[Right::Work]).audited(IfRejected);
+const OBSERVE: Rule = Needs::cluster(&[Right::Observe]).audited(IfRejected);
 
 /// Events that are raised need `start`, and those that suspend, resume or terminate need `manage`.
 const ADD_EVENTS: Rule = Needs::hub(&[Right::Start, Right::Manage])
     .by_content()
     .audited(IfItChanges);
 /// Explanations and settings. Callers who cannot read the task hub get them without payloads and error messages.
-const DIAGNOSE: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRefused);
+const DIAGNOSE: Rule = READ.needs.or_cluster(Right::Observe).audited(IfRejected);
 /// Numbers without payloads.
 const NUMBERS: Rule = Needs::hub(&[Right::Read, Right::Work])
     .or_cluster(Right::Observe)
-    .audited(IfRefused);
+    .audited(IfRejected);
 /// Workers need the histories of the orchestrations that they run.
 const HISTORY: Rule = Needs::hub(&[Right::Read, Right::Work])
     .by_content()
-    .audited(IfRefused);
+    .audited(IfRejected);
 /// The same, in a call that only workers make.
-const HISTORY_FOR_WORK: Rule = WORK.needs.by_content().audited(IfRefused);
+const HISTORY_FOR_WORK: Rule = WORK.needs.by_content().audited(IfRejected);
 /// A start that replaces a running instance needs `manage`, too.
 const CREATE: Rule = START.needs.by_content().audited(IfItChanges);
 /// Replacing a task hub deletes the old one, and needs `own`, too.

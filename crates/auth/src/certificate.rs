@@ -63,7 +63,7 @@ pub fn distinguished_name_of(der: &[u8]) -> Option<String> {
     Some(certificate.subject().to_string())
 }
 
-/// Returns why clients refuse a certificate as that of a server, at any time and with any authority.
+/// Returns why clients reject a certificate as that of a server, at any time and with any authority.
 #[must_use]
 pub fn why_no_server_certificate(der: &[u8]) -> Option<&'static str> {
     let Ok((_, certificate)) = X509Certificate::from_der(der) else {

@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn grants_that_make_no_sense_are_refused() {
+    fn grants_that_make_no_sense_are_rejected() {
         let check = |json| grant(json).check(["corp"].into_iter());
         assert_eq!(check(json!({ "role": "admin", "issuer": "corp" })), Ok(()));
         for (json, expected) in [

@@ -87,7 +87,7 @@ pub fn reference_page() -> String {
             last = service;
         }
         let audit = match audit {
-            Audited::IfRefused => "if denied",
+            Audited::IfRejected => "if denied",
             Audited::IfItChanges => "on change",
             Audited::Always(_) => "always",
         };

@@ -56,7 +56,7 @@ pub struct Revoke {
 /// The ways in which credentials of a principal end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RevokeKind {
-    /// Refuses all of them.
+    /// Rejects all of them.
     LockOut,
     /// Accepts new ones again. Sessions and access tokens from before stay ended.
     LetIn,

@@ -20,7 +20,7 @@ pub enum Place {
 impl FromStr for Place {
     type Err = String;
 
-    /// Refuses other URLs than those of buckets, which would be taken for a local directory such as `https:`.
+    /// Rejects other URLs than those of buckets, which would be taken for a local directory such as `https:`.
     fn from_str(text: &str) -> Result<Self, String> {
         let is_scheme = |scheme: &str| {
             let is_allowed = |it: char| it.is_ascii_alphanumeric() || "+-.".contains(it);
@@ -30,8 +30,8 @@ impl FromStr for Place {
         let is_login = |text: &str| text.contains('@') && !text.contains('/');
         match text.split_once(":/") {
             Some((before, _)) if is_scheme(before) || is_login(before) => {
-                let refusal = |error| format!("name a directory of this machine, or {error}");
-                text.parse().map(Self::Bucket).map_err(refusal)
+                let rejection = |error| format!("name a directory of this machine, or {error}");
+                text.parse().map(Self::Bucket).map_err(rejection)
             }
             _ if text.is_empty() => Err("name a directory, or the URL of a bucket".to_owned()),
             _ => Ok(Self::Directory(text.into())),

@@ -1,7 +1,7 @@
 //! The file of a backup with the hashes of keys, the lock-outs and the settings of task hubs: 8 bytes of XXH3, big-endian, and
 //! then the content, which only servers read.
 //!
-//! The manifest does not list it, because release 0.2 refuses manifests with unknown fields, and has to read the backups that are
+//! The manifest does not list it, because release 0.2 rejects manifests with unknown fields, and has to read the backups that are
 //! taken during an upgrade. The release in the manifest tells whether it has to be there. An empty file stands for no keys.
 
 use std::io::{self, Write};

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_manifest_is_refused() {
+    fn a_changed_manifest_is_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
         assert!(matches!(
             Manifest::read(dir.path()),

@@ -83,7 +83,7 @@ impl Target {
         Self::attach(args).await
     }
 
-    /// Lets the benchmark use a task hub of its own, unless the arguments name one. If the server refuses to create it, the
+    /// Lets the benchmark use a task hub of its own, unless the arguments name one. If the server rejects to create it, the
     /// benchmark uses the hub `default`.
     pub(super) async fn with_own_hub(mut self, args: &TargetArgs) -> Self {
         let is_named = args.task_hub.is_some() || self.endpoint.names_task_hub();

@@ -24,7 +24,7 @@ pub(crate) struct Cloud {
     location: Location,
     access: Access,
     client: Mutex<Option<Client>>,
-    /// Whether the store has demanded checksums, as S3 does with Object Lock. Some other stores refuse them.
+    /// Whether the store has demanded checksums, as S3 does with Object Lock. Some other stores reject them.
     needs_checksums: AtomicBool,
 }
 

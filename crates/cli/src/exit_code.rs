@@ -45,7 +45,7 @@ pub(crate) enum FailureKind {
     /// The command line or its input is invalid.
     Mistyped,
     NotFound,
-    Refused,
+    Rejected,
     TimedOut,
     Interrupted,
     /// The reader of standard output has closed the pipe, as `head` does.
@@ -69,7 +69,7 @@ impl FailureKind {
             Self::Mistyped => 2,
             Self::NotFound => 3,
             Self::Unreachable => 4,
-            Self::Refused => 5,
+            Self::Rejected => 5,
             Self::TimedOut => 6,
             Self::Interrupted => 130,
             Self::Unread => 141,

@@ -204,7 +204,7 @@ impl Session<'_> {
     /// Asks the user to confirm the action `what` by typing the name of its task hub.
     ///
     /// # Errors
-    /// [`FailureKind::Refused`] if the user types something else, there is no terminal, or `output` is a format for
+    /// [`FailureKind::Rejected`] if the user types something else, there is no terminal, or `output` is a format for
     /// programs.
     pub(crate) async fn confirm(
         &mut self,
@@ -222,7 +222,7 @@ impl Session<'_> {
             }
         }
         Err(Failure::new(
-            FailureKind::Refused,
+            FailureKind::Rejected,
             format!("nothing was changed; to {what}, repeat the command with --yes"),
         ))
     }
@@ -237,7 +237,7 @@ impl Session<'_> {
     /// Says what an action does, and asks a user at a terminal whether to continue. The command must have the option `--yes`.
     ///
     /// # Errors
-    /// [`FailureKind::Refused`] if the user does not agree, or cannot be asked.
+    /// [`FailureKind::Rejected`] if the user does not agree, or cannot be asked.
     pub(crate) async fn agree(&mut self, what: &str, output: Output) -> Result<(), Failure> {
         let answers = self.answers.filter(|_| self.can_ask(output));
         let answers = answers.ok_or_else(|| unconfirmed(what))?;
@@ -265,13 +265,13 @@ impl Session<'_> {
 fn unconfirmed(what: &str) -> Failure {
     let message =
         format!("nothing was changed: {what}; to continue anyway, repeat the command with --yes");
-    Failure::new(FailureKind::Refused, message)
+    Failure::new(FailureKind::Rejected, message)
 }
 
 fn check_agreement(typed: &str) -> Result<(), Failure> {
     match typed.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::new(FailureKind::Refused, "nothing was changed")),
+        _ => Err(Failure::new(FailureKind::Rejected, "nothing was changed")),
     }
 }
 

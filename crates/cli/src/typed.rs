@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn other_times_are_refused() {
+    fn other_times_are_rejected() {
         for text in [
             "",
             "yesterday",

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_the_texts_that_dotnet_refuses() {
+    fn rejects_the_texts_that_dotnet_rejects() {
         let not_key_value = |part: &str| Err(InvalidEndpoint::NotKeyValue(part.to_owned()));
         for (text, expected) in [
             ("A=1;B", not_key_value("B")),

@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_texts_say_what_to_do() {
+    fn rejected_texts_say_what_to_do() {
         for (text, says) in [
             ("", "Endpoint is empty"),
             ("Endpoint=", "Endpoint is empty"),
@@ -387,8 +387,8 @@ mod tests {
             ("http://h:1/hub", "it must not have a path or a query"),
             ("http://", "not a URL"),
         ] {
-            let refusal = text.parse::<Endpoint>().expect_err(text).to_string();
-            assert!(refusal.contains(says), "{text}: {refusal}");
+            let rejection = text.parse::<Endpoint>().expect_err(text).to_string();
+            assert!(rejection.contains(says), "{text}: {rejection}");
         }
     }
 

@@ -34,7 +34,7 @@ impl Identity {
         Ok(Self(headers))
     }
 
-    /// Adds a binary header with the beginning of a text. Servers and proxies refuse calls with long headers.
+    /// Adds a binary header with the beginning of a text. Servers and proxies reject calls with long headers.
     pub(crate) fn add_text(&mut self, name: &'static str, text: &str) {
         let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
         self.0

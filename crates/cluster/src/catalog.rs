@@ -68,7 +68,7 @@ pub struct Catalog {
 /// A change of the catalog.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Founds the cluster. All other commands are refused before this one.
+    /// Founds the cluster. All other commands are rejected before this one.
     Found {
         /// The settings that are fixed from then on.
         spec: ClusterSpec,
@@ -176,12 +176,12 @@ pub enum Reply {
     /// The hub's id.
     Hub(HubId),
     /// The command changed nothing.
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 /// The reason why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum Rejection {
     /// The meta group already has the catalog of another cluster.
     #[error("the cluster has been founded already, with id {0:032x}")]
     Founded(u128),
@@ -281,7 +281,7 @@ impl Catalog {
     pub fn found(spec: ClusterSpec, nodes: Vec<Join>) -> Self {
         let mut catalog = Self::new(spec);
         for node in nodes {
-            // A second node with the same name is refused, and left out.
+            // A second node with the same name is rejected, and left out.
             drop(catalog.members.join(node));
         }
         catalog
@@ -294,7 +294,7 @@ impl Catalog {
                 let ours = self.spec.cluster_id;
                 match spec.cluster_id == ours {
                     true => Ok(Reply::Done),
-                    false => Err(Refusal::Founded(u128::from_be_bytes(ours))),
+                    false => Err(Rejection::Founded(u128::from_be_bytes(ours))),
                 }
             }
             Command::Join(join) => self.members.join(join).map(Reply::Joined),
@@ -370,10 +370,10 @@ impl Catalog {
                 let applied = self.keys.revocations.apply(revoke);
                 applied
                     .map(|()| Reply::Done)
-                    .map_err(|_| Refusal::RevocationsFull)
+                    .map_err(|_| Rejection::RevocationsFull)
             }
         };
-        outcome.unwrap_or_else(Reply::Refused)
+        outcome.unwrap_or_else(Reply::Rejected)
     }
 
     /// Returns the commands that give another cluster with the same task hubs the keys, lock-outs, settings and task queues of this one.
@@ -437,11 +437,11 @@ impl Catalog {
         lost(&plan.voters) && lost(&plan.next_voters())
     }
 
-    fn set_state(&mut self, node: NodeId, state: MemberState) -> Result<Reply, Refusal> {
+    fn set_state(&mut self, node: NodeId, state: MemberState) -> Result<Reply, Rejection> {
         if state == MemberState::Gone {
             let left = self.held_by(node).count();
             if left > 0 {
-                return Err(Refusal::HoldsReplicas { node, left });
+                return Err(Rejection::HoldsReplicas { node, left });
             }
         }
         self.members.set_state(node, state)?;
@@ -452,11 +452,11 @@ impl Catalog {
         &mut self,
         partition: PartitionId,
         change: impl FnOnce(&mut Plan) -> bool,
-    ) -> Result<Reply, Refusal> {
+    ) -> Result<Reply, Rejection> {
         let plan = self.plans.get_mut(usize::from(partition.0));
         match plan.is_some_and(change) {
             true => Ok(Reply::Done),
-            false => Err(Refusal::Outdated(partition)),
+            false => Err(Rejection::Outdated(partition)),
         }
     }
 }

@@ -189,7 +189,7 @@ pub fn steps(catalog: &Catalog, observed: &Observed, config: &Config) -> Vec<Ste
         .filter_map(|(partition, plan)| pass.next_of_move(partition, plan))
         .collect();
     let split = pass.next_of_split();
-    // The catalog would refuse to move the partition whose split begins in this pass.
+    // The catalog would reject to move the partition whose split begins in this pass.
     if !matches!(split, Some(Step::Decide(Command::BeginSplit(_)))) {
         steps.extend(pass.new_moves());
     }

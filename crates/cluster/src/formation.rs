@@ -32,7 +32,7 @@ use tokio::time;
 use tonic::service::Routes;
 
 use self::{
-    decide::{Seen, Verdict, decide},
+    decide::{FormationStep, Seen, decide},
     record::Record,
 };
 pub use self::{
@@ -394,9 +394,9 @@ impl Forming {
         let seen = join_all(asked).await;
         let names: Vec<_> = self.peers.iter().map(|peer| peer.name.clone()).collect();
         match decide(me, &names, &seen)? {
-            Verdict::Found(nodes) => self.found(nodes),
-            Verdict::Join(members) => self.join(&members).await,
-            Verdict::Wait(reasons) => {
+            FormationStep::Found(nodes) => self.found(nodes),
+            FormationStep::Join(members) => self.join(&members).await,
+            FormationStep::Wait(reasons) => {
                 self.set_status(FormationStatus::Waiting(reasons));
                 Ok(false)
             }
@@ -468,7 +468,7 @@ async fn invite(
         let asked = transport.invite(&address, invitation.clone());
         match time::timeout(DESCRIBE_TIMEOUT, asked).await {
             Ok(Ok(())) => return,
-            Ok(Err(CallFailure::Refused(reason))) => {
+            Ok(Err(CallFailure::Rejected(reason))) => {
                 return tracing::warn!(
                     %node,
                     reason,

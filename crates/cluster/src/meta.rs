@@ -180,7 +180,7 @@ pub enum Unavailable {
     Unknown(String),
     /// Nothing was changed, because this node does not pass such changes on for now.
     #[error("nothing was changed: {0}")]
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 /// The reason why the leadership of a partition was not transferred.
@@ -233,11 +233,11 @@ impl WeakMeta {
 struct Running {
     inner: Arc<Inner>,
     jobs: Mutex<JoinSet<()>>,
-    /// See [`Meta::refuse_by`].
-    refusal: OnceLock<Box<Refusing>>,
+    /// See [`Meta::reject_by`].
+    rejection: OnceLock<Box<Rejecting>>,
 }
 
-type Refusing = dyn Fn(&Command) -> Option<&'static str> + Send + Sync;
+type Rejecting = dyn Fn(&Command) -> Option<&'static str> + Send + Sync;
 
 /// The state that the jobs share.
 struct Inner {
@@ -321,7 +321,7 @@ impl Meta {
             Ok(Self(Arc::new(Running {
                 inner,
                 jobs: Mutex::new(jobs),
-                refusal: OnceLock::new(),
+                rejection: OnceLock::new(),
             })))
         })
     }
@@ -349,18 +349,18 @@ impl Meta {
     /// # Errors
     /// [`Unavailable`].
     pub async fn propose(&self, command: Command) -> Result<Reply, Unavailable> {
-        if let Some(reason) = self.0.refusal.get().and_then(|it| it(&command)) {
-            return Err(Unavailable::Refused(reason));
+        if let Some(reason) = self.0.rejection.get().and_then(|it| it(&command)) {
+            return Err(Unavailable::Rejected(reason));
         }
         self.0.inner.propose(command).await
     }
 
-    /// Lets [`Meta::propose`] refuse the commands for which `refusal` returns a reason. Only the first call counts.
-    pub fn refuse_by(
+    /// Lets [`Meta::propose`] reject the commands for which `rejection` returns a reason. Only the first call counts.
+    pub fn reject_by(
         &self,
-        refusal: impl Fn(&Command) -> Option<&'static str> + Send + Sync + 'static,
+        rejection: impl Fn(&Command) -> Option<&'static str> + Send + Sync + 'static,
     ) {
-        self.0.refusal.get_or_init(|| Box::new(refusal));
+        self.0.rejection.get_or_init(|| Box::new(rejection));
     }
 
     /// Returns the catalog with every change that was acknowledged, to any caller, before this call. Retries for up to

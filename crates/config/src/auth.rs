@@ -176,7 +176,7 @@ impl Table for SignIn {
 /// Scope of the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audit {
-    /// Changes by operators and people, and refusals.
+    /// Changes by operators and people, and rejections.
     Changes,
     /// Every call.
     All,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_are_refused() {
+    fn unknown_fields_are_rejected() {
         assert_eq!(
             Grants::from_text("[{ role = \"admin\", issuer = \"a\", hub = \"b\" }]"),
             None

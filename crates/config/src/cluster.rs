@@ -55,7 +55,7 @@ pub struct Peer {
 
 impl Peer {
     /// Parses `name=host` or `name=host:port`, as typed on the command line; the default port is `USUAL_PORT`.
-    /// Refuses names that begin with a dot, because `longhaul cluster init` makes a directory of each name.
+    /// Rejects names that begin with a dot, because `longhaul cluster init` makes a directory of each name.
     pub fn with_usual_port(text: &str) -> Result<Self, &'static str> {
         let peer = Self::parse(text).or_else(|| Self::parse(&format!("{text}:{USUAL_PORT}")));
         peer.filter(|peer| !peer.name.starts_with('.'))
@@ -106,9 +106,9 @@ impl Value for Vec<Peer> {
 
 /// An optional address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OptionalPlace(pub Option<ListenAddress>);
+pub struct OptionalListenAddress(pub Option<ListenAddress>);
 
-impl Value for OptionalPlace {
+impl Value for OptionalListenAddress {
     const EXPECTED: &'static str = "an address such as node-1.example:8081, or an empty string";
 
     fn from_text(text: &str) -> Option<Self> {

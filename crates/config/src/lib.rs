@@ -38,7 +38,7 @@ pub use address::{InvalidAddress, ListenAddress, OptionalAddress};
 pub use auth::{Anonymous, Audit, Grants, Issuer, Issuers, OptionalFile, SignIn};
 pub use backup::{BucketOptions, OptionalUrl};
 pub use client_tls::{ClientTls, ListenTls, Plaintext};
-pub use cluster::{Label, OptionalPlace, OptionalTls, Peer, Tls, partitions_for};
+pub use cluster::{Label, OptionalListenAddress, OptionalTls, Peer, Tls, partitions_for};
 pub use dashboard::{HostNames, TraceUrl};
 pub use document::changes;
 pub use document::{MANUAL_URL, default_file, reference_page, schema, with_relative_links};

@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_statuses_and_invalid_hubs_and_ages_are_refused() {
+    fn unknown_statuses_and_invalid_hubs_and_ages_are_rejected() {
         for bad in [
             "orders",
             "a b=1s",

@@ -12,8 +12,8 @@ use crate::limit::{at_least, at_most, that_is, within, zero_or_at_least};
 use crate::{
     Age, Anonymous, Audit, BucketOptions, ByteCount, Grants, HostNames, HubAges, Issuers, Label,
     ListenAddress, ListenTls, LogFormat, LogLevel, MemorySize, OptionalAddress, OptionalFile,
-    OptionalPlace, OptionalTable, OptionalTls, OptionalUrl, OtlpEndpoint, OtlpProtocol, OwnAge,
-    Peer, Release, SignIn, TraceUrl,
+    OptionalListenAddress, OptionalTable, OptionalTls, OptionalUrl, OtlpEndpoint, OtlpProtocol,
+    OwnAge, Peer, Release, SignIn, TraceUrl,
 };
 
 /// The longest `node.shutdown_grace`.
@@ -79,7 +79,7 @@ settings! {
         zone: Label = "";
         /// Address that other nodes use to reach this node. Defaults to the node's address in `cluster.peers`, or
         /// otherwise to `listen.peers`.
-        advertise: OptionalPlace = "";
+        advertise: OptionalListenAddress = "";
         /// Whether nodes may connect to each other over the network without TLS. If `true`, anyone who can reach the
         /// peer port can join the cluster. Loopback connections never require TLS.
         plaintext: bool = false;

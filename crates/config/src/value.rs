@@ -318,7 +318,7 @@ impl Value for LogLevel {
     const EXPECTED: &'static str =
         "a log level; write error, warn, info, debug, trace, or info,longhaul_wal=debug";
 
-    /// Refuses a single word that is not a level: the filter would take it for the name of a module, and would then
+    /// Rejects a single word that is not a level: the filter would take it for the name of a module, and would then
     /// write all lines of that module and none of the others.
     fn from_text(text: &str) -> Option<Self> {
         let names_module =

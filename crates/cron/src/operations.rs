@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_engine::InstanceKey;
-use longhaul_engine::batch::{self, Batch, BatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{self, Batch, BatchResponse, EntityAction, OperationResult};
 use longhaul_engine::command::CompleteBatch;
 use longhaul_engine::entity::{INSTANCE_ENDED, INSTANCE_OPEN};
 use longhaul_engine::history::event::failure_details;
@@ -57,13 +57,13 @@ pub fn run(batch: &Batch, at: Timestamp, fresh: &mut dyn FnMut() -> ExecutionId)
         });
     }
     let state = entity.schedule.as_ref().map(serde_json::to_vec);
-    let answer = BatchAnswer {
+    let answer = BatchResponse {
         results,
         state: state
             .map(|it| Bytes::from(it.expect("keys are strings")))
             .or(foreign),
         actions: entity.actions,
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
     let mut command = batch::complete(&batch.context, answer, at, fresh);
     // These follow the starts, so a check never overtakes the start of its run.

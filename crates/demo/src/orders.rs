@@ -11,7 +11,7 @@ const APPROVAL: Event<bool> = Event::named("approval");
 const APPROVAL_FROM_EUROS: u32 = 1_000;
 const APPROVAL_WITHIN: Duration = Duration::from_secs(30 * 60);
 const PAYMENT_RETRY: Retry = Retry::times(8).backoff(Duration::from_secs(1), 1.5);
-/// How long the carrier refuses some orders after they were placed. A later rewind succeeds.
+/// How long the carrier rejects some orders after they were placed. A later rewind succeeds.
 const CARRIER_OUTAGE: Duration = Duration::from_secs(20);
 
 #[derive(Serialize, Deserialize)]

@@ -81,11 +81,14 @@ impl<'a> Claimable<'a> {
     }
 
     /// Returns whether there are items that suit a stream's profile, but that only other streams may claim.
-    pub(crate) fn has_refused(self, kind: WorkKind, stream: &StreamState) -> bool {
+    pub(crate) fn has_rejected(self, kind: WorkKind, stream: &StreamState) -> bool {
         self.offered(stream.spec.hub, kind).any(|(class, _)| {
             let work = Work::for_any_fit(kind, class);
             // The stream may have used up its trials of held items.
-            class.is_held() || work.refusal(stream, || self.is_full_of_leases()).is_some()
+            class.is_held()
+                || work
+                    .rejection(stream, || self.is_full_of_leases())
+                    .is_some()
         })
     }
 

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An abandoned item is delayed only for the streams that have abandoned it. Any other stream may claim it at once,
-//! also one that opens later. So two versions of an application can run side by side, each refusing the other's
+//! also one that opens later. So two versions of an application can run side by side, each rejecting the other's
 //! instances.
 //!
 //! An item is in one of these states, or the dispatcher does not know it. Items beyond the [windows](crate::paging) wait only on disk,
@@ -85,7 +85,7 @@ pub struct Dispatcher {
 
 /// The circumstances in which a replica begins to lead.
 #[derive(Debug)]
-pub struct Tenure {
+pub struct LeaderTerm {
     /// A random number that distinguishes its leases from those of earlier leaders.
     pub number: u64,
     /// The partition's time now.
@@ -104,8 +104,8 @@ pub struct Tenure {
     pub ready: ReadyCounts,
 }
 
-impl Tenure {
-    /// Returns the tenure of the leader of an empty partition that has all instances.
+impl LeaderTerm {
+    /// Returns the leader_term of the leader of an empty partition that has all instances.
     #[must_use]
     pub fn of_whole(number: u64) -> Self {
         Self {
@@ -132,25 +132,25 @@ enum Position {
 
 impl Dispatcher {
     /// Creates the dispatcher of a replica that begins to lead.
-    pub fn new(tenure: Tenure, tokens: Tokens, redelivery: RedeliveryPolicy) -> Self {
+    pub fn new(leader_term: LeaderTerm, tokens: Tokens, redelivery: RedeliveryPolicy) -> Self {
         Self {
             tracker: ItemTracker::default(),
-            queue: ReadyQueue::new(tenure.ready, tenure.led),
+            queue: ReadyQueue::new(leader_term.ready, leader_term.led),
             paging: Paging::default(),
-            leases: LeaseTable::new(tenure.number),
+            leases: LeaseTable::new(leader_term.number),
             stalls: Stalls::default(),
-            holds: Holds::new(tenure.range),
+            holds: Holds::new(leader_term.range),
             flow_control: FlowControl::default(),
             batch_limits: BatchLimits::default(),
             early: EarlyTurns::default(),
-            tokenless: Tokenless::succeeding(tenure.inherited_clock),
-            recorder: Recorder::new(tenure.partition),
+            tokenless: Tokenless::succeeding(leader_term.inherited_clock),
+            recorder: Recorder::new(leader_term.partition),
             effects: Effects::default(),
-            now: tenure.began_at,
+            now: leader_term.began_at,
             is_memory_full: false,
-            led_since: tenure.began_at,
-            partition: tenure.partition,
-            first_partition: tenure.first_partition,
+            led_since: leader_term.began_at,
+            partition: leader_term.partition,
+            first_partition: leader_term.first_partition,
             tokens,
             redelivery,
         }

@@ -115,7 +115,7 @@ impl<'a> Work<'a> {
     }
 
     /// Returns why a leader does not give the work to a stream whose filters accept it.
-    pub(crate) fn refusal(
+    pub(crate) fn rejection(
         self,
         stream: &StreamState,
         is_full_of_leases: impl FnOnce() -> bool,
@@ -147,7 +147,7 @@ impl<'a> Work<'a> {
 
     /// Checks what has happened to the items on this and other streams.
     pub(crate) fn check_setbacks(self, stream: &StreamState) -> Result<(), Blocked> {
-        if self.class.is_refused_by(stream.id) {
+        if self.class.is_rejected_by(stream.id) {
             Err(Blocked::RecentlyAbandoned)
         } else if !stream.suspects.admit(self.kind, self.class.suspicion) {
             Err(Blocked::CrashIsolation)

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A bad deployment can hold every instance of a task hub, so a waiting item has only a small record here, and none in the
-//! [tracker](crate::ItemTracker). Items are grouped by their class, which includes the streams that have refused them. Each group offers
+//! [tracker](crate::ItemTracker). Items are grouped by their class, which includes the streams that have rejected them. Each group offers
 //! a few items at a time to all other streams, and [`Trials`] limits how fast a stream takes them.
 
 mod errors;
@@ -31,7 +31,7 @@ use crate::{Class, Item, WorkKind};
 const HOLD_BYTES: usize = 300;
 const GROUP_BYTES: usize = 1_000;
 
-/// Number of groups with one name from which an item remembers only the last stream that has refused it.
+/// Number of groups with one name from which an item remembers only the last stream that has rejected it.
 const GROUPS_OF_NAME_MAX: usize = 16;
 
 /// The task hub, kind and name of work.
@@ -49,7 +49,7 @@ pub struct Holds {
     /// The items whose next response is applied even if it reports a mismatch.
     given_up: HashSet<Item>,
     pub(crate) trials: Trials,
-    /// When the refusals were last forgotten, or else when the first item was held.
+    /// When the rejections were last forgotten, or else when the first item was held.
     pub(crate) renewed_at: Timestamp,
     last_number: u64,
 }
@@ -71,7 +71,7 @@ pub(crate) struct Hold {
 }
 
 /// The circumstances in which an item is held.
-pub(crate) struct Refusal {
+pub(crate) struct HoldCause {
     /// The class with which it was leased.
     pub(crate) class: Class,
     /// The stream whose worker cannot run it; `None` if that has been closed.
@@ -216,35 +216,35 @@ impl Holds {
         }
     }
 
-    /// Holds an item, or records another refusal of it. Returns false if that would take more than `bytes_max`.
-    pub(crate) fn add(&mut self, item: &Item, refusal: Refusal, bytes_max: usize) -> bool {
+    /// Holds an item, or records another rejection of it. Returns false if that would take more than `bytes_max`.
+    pub(crate) fn add(&mut self, item: &Item, rejection: HoldCause, bytes_max: usize) -> bool {
         if self.is_empty() {
-            self.renewed_at = refusal.at;
+            self.renewed_at = rejection.at;
         }
         let earlier = self.take(&item.id());
         if earlier.is_none() && self.memory_bytes() + HOLD_BYTES > bytes_max {
             return false;
         }
-        let name = (item.key().hub, item.kind(), refusal.class.name.clone());
+        let name = (item.key().hub, item.kind(), rejection.class.name.clone());
         // Streams that have only abandoned the item, or were slow, may well be able to run it.
-        let class = match refusal.class.is_held() {
-            true => refusal.class,
-            false => refusal.class.for_all_streams(),
+        let class = match rejection.class.is_held() {
+            true => rejection.class,
+            false => rejection.class.for_all_streams(),
         };
-        let refused = |class: Class| match refusal.stream {
-            Some(stream) => class.held().also_refused_by(stream),
+        let rejected = |class: Class| match rejection.stream {
+            Some(stream) => class.held().also_rejected_by(stream),
             None => class.held(),
         };
-        let mut class = refused(class);
+        let mut class = rejected(class);
         let groups = self.groups_by_name.get(&name).map_or(0, Vec::len);
         if groups >= GROUPS_OF_NAME_MAX && self.find_group(&name, &class).is_none() {
-            class = refused(class.for_all_streams());
+            class = rejected(class.for_all_streams());
         }
         let hold = Hold {
-            since: earlier.map_or(refusal.at, |it| it.since),
-            error: self.errors.share(refusal.mismatch, bytes_max / 4),
-            is_redelivered: refusal.is_redelivered,
-            has_ended: refusal.has_ended,
+            since: earlier.map_or(rejection.at, |it| it.since),
+            error: self.errors.share(rejection.mismatch, bytes_max / 4),
+            is_redelivered: rejection.is_redelivered,
+            has_ended: rejection.has_ended,
             group: self.group_of(name, class),
             number: self.next_number(),
         };

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::dispatch::TurnContext;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_limiter::Account;
 use longhaul_types::{ExecutionId, HubId, Timestamp};
 use tokio::time::Instant;
@@ -92,7 +92,7 @@ pub(crate) struct Lease {
     pub(crate) is_offered: bool,
     /// Whether its worker has neither answered nor abandoned it, and so may still do that.
     pub(crate) owes_answer: bool,
-    parts: Parts<Answer>,
+    parts: Parts<TurnResponse>,
     session: Session,
 }
 

@@ -56,8 +56,8 @@ pub use claimable::Claimable;
 pub use claimed::{ActivityOut, Claimed};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
-    Activities, ClaimRequest, Continued, Dispatcher, HeldItems, NextMismatch, RECONNECT_MAX,
-    Served, Settled, Takeover, Tenure,
+    Activities, ClaimRequest, Continued, Dispatcher, HeldItems, LeaderTerm, NextMismatch,
+    RECONNECT_MAX, Served, Settled, Takeover,
 };
 pub use early::EarlyTurns;
 pub use effects::{Delayed, Effects, Offer};
@@ -86,7 +86,7 @@ pub use queue::ready_counts::ReadyCounts;
 pub use queue::tracker::ItemTracker;
 pub use report::load::Load;
 pub use report::name_stats::{DurationHistogram, NameStats};
-pub use report::patience::Patience;
+pub use report::patience::Thresholds;
 pub use report::recent_work::{RecentWork, whole_items};
 pub use report::stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
@@ -102,7 +102,7 @@ pub use stream_state::{
     Capabilities, EncodedItem, Introduction, Share, StreamAddress, StreamSpec, StreamState,
     WorkerName,
 };
-pub use tokenless::{Attribution, Tokenless, TokenlessAnswer};
+pub use tokenless::{Attribution, Tokenless, TokenlessResponse};
 use waits::{Urgency, Wait};
 pub use worker_streams::{
     HostedPartition, Probe, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,

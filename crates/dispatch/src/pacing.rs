@@ -105,7 +105,7 @@ pub(crate) struct Pace {
     threads: [u32; 3],
     /// The highest count so far. While a round finds fewer, some threads are still occupied.
     most_threads: u32,
-    answers: [RecentAnswers; 3],
+    answers: [RecentResponses; 3],
     probing: Probing,
 }
 
@@ -118,7 +118,7 @@ impl Pace {
             spare: Spare::None,
             threads: [0; 3],
             most_threads: 0,
-            answers: [RecentAnswers::new(now); 3],
+            answers: [RecentResponses::new(now); 3],
             probing: Probing::new(last_round, now),
         }
     }
@@ -269,13 +269,13 @@ impl Pace {
 
 /// Counts answers in periods of [`SPARE_TIME`].
 #[derive(Clone, Copy, Debug)]
-struct RecentAnswers {
+struct RecentResponses {
     since: Instant,
     present: u32,
     previous: u32,
 }
 
-impl RecentAnswers {
+impl RecentResponses {
     fn new(since: Instant) -> Self {
         Self {
             since,

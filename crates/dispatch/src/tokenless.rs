@@ -24,7 +24,7 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_types::{HubId, Timestamp};
 use tokio::time::Instant;
 
-use self::late_answers::LateAnswers;
+use self::late_answers::LateResponses;
 use crate::lease::{Body, Lease};
 use crate::{Claimed, Item, ItemTracker, LeaseId};
 
@@ -33,21 +33,21 @@ use crate::{Claimed, Item, ItemTracker, LeaseId};
 pub struct Tokenless {
     /// Task hubs with workers that do not echo completion tokens.
     hubs: HashSet<HubId>,
-    late: LateAnswers,
+    late: LateResponses,
     /// Turns whose answers have to be confirmed.
     ballots: HashMap<InstanceKey, Ballot>,
 }
 
 /// An answer to a turn that has no completion token.
 #[derive(Clone, Copy, Debug)]
-pub struct TokenlessAnswer {
+pub struct TokenlessResponse {
     /// Equal for answers that decide the same.
     pub digest: u64,
     /// Whether the leader may get it twice, because a node has forwarded it again after a failure.
     pub is_repeated: bool,
 }
 
-/// The result of looking for the lease of a [`TokenlessAnswer`].
+/// The result of looking for the lease of a [`TokenlessResponse`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Attribution<L> {
     /// The answer counts for this lease.
@@ -125,7 +125,7 @@ impl Tokenless {
         &mut self,
         (key, created_at): (&InstanceKey, Timestamp),
         lease: Option<&Lease>,
-        answer: TokenlessAnswer,
+        answer: TokenlessResponse,
     ) -> Attribution<LeaseId> {
         if answer.is_repeated {
             self.late.expect(key, None, Instant::now());

@@ -34,7 +34,16 @@ pub fn apply(
     }
     let mut context = Context::new(tables, now);
     let reply = match command {
-        command if context.tables.partition().seal.refusal(&command).is_some() => Reply::Refused,
+        command
+            if context
+                .tables
+                .partition()
+                .seal
+                .rejection(&command)
+                .is_some() =>
+        {
+            Reply::Rejected
+        }
         command if split::has_moved(context.tables.partition(), &command) => Reply::Moved,
         Command::Once { request, command } => once(&mut context, request, *command)?,
         command => apply_inner(&mut context, command)?,
@@ -152,7 +161,7 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
         Command::EndTerminating(keys) => terminate::end_overdue(context, keys)?,
         Command::Blobs { hub, change } => blobs::change(context, hub, change)?,
         Command::Route(map) => split::route(context, &map)?,
-        Command::Split { .. } => Reply::Refused,
+        Command::Split { .. } => Reply::Rejected,
         Command::AdvanceHorizon { era, to } => {
             context.tables.partition_mut().horizon.advance(era, to);
             Reply::Done

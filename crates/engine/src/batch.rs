@@ -131,7 +131,7 @@ pub fn visit_ready(
 
 /// A worker's response to a batch, as decoded by the frontend.
 #[derive(Clone, Debug, Default)]
-pub struct BatchAnswer {
+pub struct BatchResponse {
     /// Results of the first operations, in order.
     pub results: Vec<OperationResult>,
     /// The state after these operations; `None` deletes it.
@@ -190,7 +190,7 @@ pub enum EntityAction {
 
 /// Decision on a worker's response to a batch.
 #[derive(Clone, Debug)]
-pub enum Verdict {
+pub enum BatchDecision {
     /// Commit the operations that were run.
     Commit(Box<CompleteBatch>),
     /// No operation was run because the worker needs the state. Offer the batch again immediately.
@@ -205,25 +205,25 @@ pub enum Verdict {
 #[must_use]
 pub fn decide(
     context: &BatchContext,
-    response: BatchAnswer,
+    response: BatchResponse,
     at: Timestamp,
     fresh: &mut dyn FnMut() -> ExecutionId,
-) -> Verdict {
+) -> BatchDecision {
     let whole = response.results.len() >= context.operations.len();
     if response.requires_state {
-        return Verdict::Again;
+        return BatchDecision::Again;
     }
     if response.failure.is_some() && !whole || response.results.is_empty() {
-        return Verdict::Later(response.failure);
+        return BatchDecision::Later(response.failure);
     }
-    Verdict::Commit(Box::new(complete(context, response, at, fresh)))
+    BatchDecision::Commit(Box::new(complete(context, response, at, fresh)))
 }
 
 /// Returns the command that commits the operations for which a response has results.
 #[must_use]
 pub fn complete(
     context: &BatchContext,
-    response: BatchAnswer,
+    response: BatchResponse,
     at: Timestamp,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> CompleteBatch {

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use longhaul_types::{WorkKind, excerpt};
 
-use crate::batch::{BatchAnswer, BatchContext, OperationResult};
+use crate::batch::{BatchContext, BatchResponse, OperationResult};
 use crate::history::failure::{Outermost, innermost};
 use crate::history::steps::{Recorded, find_steps};
 use crate::instance::Status;
-use crate::turn::{Action, Answer};
+use crate::turn::{Action, TurnResponse};
 
 /// Maximum lengths of an error's type and message in a [`CodeMismatch`], in characters.
 const TYPE_CHARS_MAX: usize = 200;
@@ -113,7 +113,7 @@ impl CodeMismatch {
 
     /// Returns the mismatch that an SDK reports in its response to a turn of the orchestration `name`. See also [`Self::of_replay`].
     #[must_use]
-    pub fn of_turn(name: &str, response: &Answer) -> Option<Self> {
+    pub fn of_turn(name: &str, response: &TurnResponse) -> Option<Self> {
         response.failures().find_map(|(id, details)| {
             let failure = Outermost::of(details);
             if is_nondeterminism(&failure) {
@@ -130,14 +130,14 @@ impl CodeMismatch {
 
     /// Returns whether [`Self::of_replay`] can find a mismatch in this response, so that reading the history is worthwhile.
     #[must_use]
-    pub fn may_be_in_replay(response: &Answer) -> bool {
+    pub fn may_be_in_replay(response: &TurnResponse) -> bool {
         exceptions(response).next().is_some() || returns(response).next().is_some()
     }
 
     /// Returns the mismatch if the code threw an exception or returned while it replayed this history. SDKs give the ending the next
     /// action ID, so that ID then belongs to a recorded step.
     #[must_use]
-    pub fn of_replay(response: &Answer, history: &[Bytes]) -> Option<Self> {
+    pub fn of_replay(response: &TurnResponse, history: &[Bytes]) -> Option<Self> {
         let thrown = BTreeMap::from_iter(exceptions(response));
         let steps = find_steps(history, thrown.keys().copied().chain(returns(response)));
         let is_recorded = |id: &i32| steps[id] != Recorded::No;
@@ -162,7 +162,7 @@ impl CodeMismatch {
 
     /// Returns the mismatch if a worker has failed all operations of a batch because it lacks their entity.
     #[must_use]
-    pub fn of_batch(context: &BatchContext, response: &BatchAnswer) -> Option<Self> {
+    pub fn of_batch(context: &BatchContext, response: &BatchResponse) -> Option<Self> {
         let name = context.key.id.entity_name()?;
         let mut first = None;
         for result in &response.results {
@@ -247,7 +247,7 @@ fn is_silent_java_lookup(failure: &Outermost<'_>) -> bool {
 }
 
 /// Returns the failures of a response that the orchestrator's code has thrown, with their action IDs.
-fn exceptions(response: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
+fn exceptions(response: &TurnResponse) -> impl Iterator<Item = (i32, Outermost<'_>)> {
     let failures = response.failures();
     failures
         .map(|(id, details)| (id, Outermost::of(details)))
@@ -256,7 +256,7 @@ fn exceptions(response: &Answer) -> impl Iterator<Item = (i32, Outermost<'_>)> {
 
 /// Returns the IDs of the actions that complete the orchestration or continue it as new. Zero is left out, because a worker that does
 /// not number its ending sends that.
-fn returns(response: &Answer) -> impl Iterator<Item = i32> {
+fn returns(response: &TurnResponse) -> impl Iterator<Item = i32> {
     let is_return = |action: &Action| match action {
         Action::Complete { status, .. } => *status == Status::Completed,
         other => matches!(other, Action::ContinueAsNew { .. }),

@@ -38,12 +38,12 @@ pub enum Reply {
     /// Only a failed instance can be rewound, and this one is in another state; nothing changed.
     NotFailed(Status),
     /// The options of a rewind do not fit the instance; nothing changed. [Basic](crate::rewind::RewindOptions::is_basic) rewinds get
-    /// [`Reply::NotFailed`] or [`Reply::Refused`] instead.
+    /// [`Reply::NotFailed`] or [`Reply::Rejected`] instead.
     NotRewound(Obstacle),
     /// The instance can neither deliver nor keep a client's event; nothing changed.
     NotRaised(EventObstacle),
     /// The instance has ended, is in a critical section, lacks the step to rewind from, or cannot take a forced turn; nothing changed.
-    Refused,
+    Rejected,
     /// The partition was split, and does not own all that the command is for; nothing changed.
     Moved,
     /// Instances and entities were deleted.

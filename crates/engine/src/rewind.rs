@@ -16,7 +16,7 @@ pub use crate::commands::rewind::late::{Leftovers, leftovers};
 pub use crate::commands::rewind::plan::{
     Before, Condition, OverdueTimer, Repeat, RewindPlan, plan, plan_restart,
 };
-pub use crate::commands::rewind::planned_child::{ChildFate, PlannedChild, Restart};
+pub use crate::commands::rewind::planned_child::{ChildOutcome, PlannedChild, Restart};
 pub use crate::commands::rewind::steps::{Step, StepOutcome, steps};
 pub use crate::commands::rewind::undoable::{Compensation, Undoable};
 use crate::instance::{LateEvents, Status};

@@ -38,10 +38,10 @@ impl Seal {
 
     /// Returns why a command has no effect, if it has none. Splits and exports go on, because they change no instance.
     #[must_use]
-    pub fn refusal(self, command: &Command) -> Option<&'static str> {
+    pub fn rejection(self, command: &Command) -> Option<&'static str> {
         let reason = self.reason()?;
         match command {
-            Command::Once { command, .. } => self.refusal(command),
+            Command::Once { command, .. } => self.rejection(command),
             Command::Seal(_)
             | Command::NoteUpload(_)
             | Command::AdvanceHorizon { .. }
@@ -73,10 +73,10 @@ mod tests {
         let mut tables = MemTables::new(PartitionState::new(PartitionId(0), count));
         for (seal, after, reply) in [
             (Seal::Draining, Seal::Draining, Reply::Done),
-            (Seal::Sealed(7), Seal::Sealed(7), Reply::Refused),
+            (Seal::Sealed(7), Seal::Sealed(7), Reply::Rejected),
             (Seal::Open, Seal::Open, Reply::Done),
-            (Seal::Superseded, Seal::Superseded, Reply::Refused),
-            (Seal::Open, Seal::Superseded, Reply::Refused),
+            (Seal::Superseded, Seal::Superseded, Reply::Rejected),
+            (Seal::Open, Seal::Superseded, Reply::Rejected),
         ] {
             let mut run = |command| apply(&mut tables, Timestamp::EPOCH, command).expect("applied");
             run(Command::Seal(seal));

@@ -63,7 +63,7 @@ pub(crate) fn route(context: &mut Context<'_>, map: &PartitionMap) -> Result<Rep
         return Ok(Reply::Done);
     }
     if map.with_only(known.count()) != known || new.iter().any(|(parent, _)| *parent == id) {
-        return Ok(Reply::Refused);
+        return Ok(Reply::Rejected);
     }
     for (parent, child) in new {
         copy_lane(context, parent, child)?;

@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 pub use computed::{ComputedActivity, ComputedTurn, Generation, NoBeginning, from_computed};
 pub(crate) use entities::called_no_entity;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
-pub use response::{Action, Answer, Decided, OperationRequest};
+pub use response::{Action, Decided, OperationRequest, TurnResponse};
 
 use crate::command::{ActivityDraft, CompleteTurn, Ending, Outgoing, TimerDraft};
 use crate::dispatch::{Termination, TurnContext};
@@ -31,7 +31,7 @@ use crate::now::Now;
 #[must_use]
 pub fn decide(
     context: &TurnContext,
-    mut response: Answer,
+    mut response: TurnResponse,
     now: impl Into<Now>,
     fresh: &mut dyn FnMut() -> ExecutionId,
 ) -> CompleteTurn {
@@ -48,7 +48,7 @@ pub fn decide(
         .actions
         .iter()
         .find_map(|decided| match &decided.action {
-            Action::Refused(reason) => Some((decided.id, reason.clone())),
+            Action::Rejected(reason) => Some((decided.id, reason.clone())),
             _ => None,
         });
     if let Some((id, reason)) = rejection {
@@ -144,12 +144,12 @@ fn end(
         result,
         failure,
     };
-    let response = Answer {
+    let response = TurnResponse {
         actions: vec![Decided {
             id: event::INBOUND,
             action: complete,
         }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let mut nothing_starts = || unreachable!("an end needs no ids");
     decide(context, response, at, &mut nothing_starts)
@@ -310,7 +310,7 @@ impl<'a> Decision<'a> {
                     carryover: events,
                 });
             }
-            Action::Refused(_) => {
+            Action::Rejected(_) => {
                 unreachable!("a rejection was handled before any action is taken")
             }
         }

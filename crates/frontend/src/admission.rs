@@ -21,7 +21,7 @@ use tonic::Status;
 use tonic::codegen::{Service, StdError};
 use tonic::server::NamedService;
 
-use crate::memory::{HubFull, MessageMemory, Permit, REFUSED, SMALL_BYTES};
+use crate::memory::{HubFull, MessageMemory, Permit, REJECTED, SMALL_BYTES};
 use crate::metadata::TASK_HUB_HEADER;
 use crate::validation::fields::MEMORY;
 
@@ -37,15 +37,15 @@ struct Limits {
     memory: Arc<MessageMemory>,
     default_hub: HubName,
     message_bytes_max: u32,
-    /// When a refusal was last logged.
+    /// When a rejection was last logged.
     warned: Mutex<Option<Instant>>,
 }
 
-/// Minimum time between two warnings about refused calls.
+/// Minimum time between two warnings about rejected calls.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 impl<S> Admitted<S> {
-    /// Wraps `service`. Messages over `message_bytes_max` are passed on, because `service` refuses them.
+    /// Wraps `service`. Messages over `message_bytes_max` are passed on, because `service` rejects them.
     pub(crate) fn new(
         service: S,
         memory: Arc<MessageMemory>,
@@ -85,8 +85,8 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let permit = Held::default();
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
-        let may_be_refused = MEMORY.rpcs.iter().any(|rpc| rpc.name() == method);
-        let hub = may_be_refused.then(|| request.headers().get(&TASK_HUB_HEADER).cloned());
+        let may_be_rejected = MEMORY.rpcs.iter().any(|rpc| rpc.name() == method);
+        let hub = may_be_rejected.then(|| request.headers().get(&TASK_HUB_HEADER).cloned());
         let request = request.map(|body| Message {
             body,
             limits: self.limits.clone(),
@@ -126,7 +126,7 @@ const HEAD_BYTES: usize = 5;
 pub struct Message<B> {
     body: B,
     limits: Arc<Limits>,
-    /// The task hub that the call names, if the call may be refused; `None` if it waits for memory instead.
+    /// The task hub that the call names, if the call may be rejected; `None` if it waits for memory instead.
     hub: Option<Option<HeaderValue>>,
     permit: Held,
     progress: Progress,
@@ -190,7 +190,7 @@ impl<B> Message<B> {
         let named = hub.as_ref().and_then(|hub| hub.to_str().ok());
         let hub = named.unwrap_or(self.limits.default_hub.as_str());
         let permit = memory.take(&hub.to_ascii_lowercase(), length.into());
-        *self.permit.lock() = Some(permit.map_err(|full| self.limits.refuse(&full))?);
+        *self.permit.lock() = Some(permit.map_err(|full| self.limits.reject(&full))?);
         self.count(&data[part..]).map(|()| Some(data))
     }
 
@@ -220,7 +220,7 @@ impl<B> Message<B> {
         };
         permit.arrived();
         let grown = permit.grow_to(unpacked.into());
-        grown.map_err(|full| self.limits.refuse(&full))
+        grown.map_err(|full| self.limits.reject(&full))
     }
 
     /// Keeps the permit for which the message has waited, and returns the data received so far.
@@ -233,8 +233,8 @@ impl<B> Message<B> {
 }
 
 impl Limits {
-    fn refuse(&self, full: &HubFull) -> Status {
-        metrics::counter!(REFUSED).increment(1);
+    fn reject(&self, full: &HubFull) -> Status {
+        metrics::counter!(REJECTED).increment(1);
         let now = Instant::now();
         let mut warned = self.warned.lock();
         if warned.is_none_or(|before| now - before >= WARNING_PAUSE) {
@@ -279,7 +279,7 @@ where
             match this.receive(data) {
                 Ok(Some(data)) => return Poll::Ready(Some(Ok(Frame::data(data)))),
                 Ok(None) => {}
-                Err(refused) => return Poll::Ready(Some(Err(refused.into()))),
+                Err(rejected) => return Poll::Ready(Some(Err(rejected.into()))),
             }
         }
     }

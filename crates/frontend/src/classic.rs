@@ -58,10 +58,11 @@ pub(crate) fn request(
     let input = input.unwrap_or_default();
     SENT_EVENT.fits(Some(input), limits)?;
     let Some(message) = to_entity(name, input.as_bytes()) else {
-        let refusal = SENT_EVENT.refuse(&CLASSIC_MESSAGE, format_args!("an event named {name:?}"));
-        return Err(refusal);
+        let rejection =
+            SENT_EVENT.reject(&CLASSIC_MESSAGE, format_args!("an event named {name:?}"));
+        return Err(rejection);
     };
-    let message = message.map_err(|error| SENT_EVENT.refuse(&CLASSIC_MESSAGE, error))?;
+    let message = message.map_err(|error| SENT_EVENT.reject(&CLASSIC_MESSAGE, error))?;
     let asked = match message {
         ToEntity::Asked(asked) => asked,
         ToEntity::Released(released) => {
@@ -82,7 +83,7 @@ pub(crate) fn request(
     }
     let due: Option<prost_types::Timestamp> = match asked.due {
         Some(due) => Some(due.parse().map_err(|_| {
-            SENT_EVENT.refuse(&CLASSIC_MESSAGE, format_args!("a time that is {due:?}"))
+            SENT_EVENT.reject(&CLASSIC_MESSAGE, format_args!("a time that is {due:?}"))
         })?),
         None => None,
     };
@@ -260,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_to_an_entity_is_refused() {
+    fn what_is_no_message_to_an_entity_is_rejected() {
         for (name, json) in [
             ("op", ""),
             ("op", "{}"),
@@ -268,8 +269,8 @@ mod tests {
             ("release", "["),
             ("Paid", r#"{"op":"add","id":"7b1e"}"#),
         ] {
-            let refusal = ask(name, json).expect_err(json);
-            assert!(refusal.is(&SENT_EVENT, &CLASSIC_MESSAGE), "{refusal}");
+            let rejection = ask(name, json).expect_err(json);
+            assert!(rejection.is(&SENT_EVENT, &CLASSIC_MESSAGE), "{rejection}");
         }
     }
 

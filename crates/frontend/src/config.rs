@@ -91,7 +91,7 @@ impl Config {
 /// A configuration that cannot work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A limit is 0, and would refuse everything.
+    /// A limit is 0, and would reject everything.
     #[error("{0} is 0, but must be at least 1")]
     Zero(&'static str),
     /// The limit for payloads is not below that for messages.

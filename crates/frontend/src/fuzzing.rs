@@ -3,10 +3,10 @@
 
 use bytes::Bytes;
 use longhaul_dispatch::StreamSpec;
-use longhaul_engine::batch::{BatchAnswer, ComputedBatch};
+use longhaul_engine::batch::{BatchResponse, ComputedBatch};
 use longhaul_engine::command::{PurgeTarget, Undo};
 use longhaul_engine::query::{EndedFilter, EntityQuery, InstanceFilter};
-use longhaul_engine::turn::{Answer, ComputedTurn};
+use longhaul_engine::turn::{ComputedTurn, TurnResponse};
 use longhaul_engine::{Command, InstanceKey};
 use longhaul_partition::ActivityResult;
 use longhaul_proto::backend::v1::AddEventRequest;
@@ -50,11 +50,11 @@ pub enum Asked {
     /// Commands, each for the partition of its instance.
     Commands(Vec<Command>),
     /// A worker's completion of a turn.
-    Turn(Answer),
+    Turn(TurnResponse),
     /// A worker's completion of an activity.
     Activity(ActivityResult),
     /// A worker's completion of a batch of entity operations.
-    Batch(BatchAnswer),
+    Batch(BatchResponse),
     /// A turn that a client has computed.
     ComputedTurn(Box<ComputedTurn>),
     /// A batch of entity operations that a client has computed.
@@ -284,7 +284,7 @@ fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, S
         Rpc::CompleteEntityTask => {
             let result: EntityBatchResult = decode(message)?;
             BATCH_TOKEN.required(&result.completion_token)?;
-            // Nothing of a refused completion is committed.
+            // Nothing of a rejected completion is committed.
             Asked::Batch(from_proto::batch_answer(result, limits).unwrap_or_default())
         }
         Rpc::GetWorkItems => Asked::Work(Box::new(from_proto::session_spec(

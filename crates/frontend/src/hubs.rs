@@ -85,13 +85,13 @@ pub enum HubManagementError {
 }
 
 impl From<HubManagementError> for Status {
-    fn from(refused: HubManagementError) -> Self {
-        match &refused {
+    fn from(rejected: HubManagementError) -> Self {
+        match &rejected {
             HubManagementError::NotAllowed { .. } => {
-                HUB_MANAGEMENT.refuse(&HUB_CHANGES, refused).into()
+                HUB_MANAGEMENT.reject(&HUB_CHANGES, rejected).into()
             }
-            HubManagementError::TooMany { .. } => HUB_LIMIT.refuse(&HUB_COUNT, refused).into(),
-            HubManagementError::Unavailable(_) => Self::unavailable(refused.to_string()),
+            HubManagementError::TooMany { .. } => HUB_LIMIT.reject(&HUB_COUNT, rejected).into(),
+            HubManagementError::Unavailable(_) => Self::unavailable(rejected.to_string()),
             HubManagementError::Broken(why) => fault(why),
         }
     }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_refusal_has_its_code_and_says_what_to_do() {
+    fn every_rejection_has_its_code_and_says_what_to_do() {
         let not_allowed = HubManagementError::NotAllowed {
             list: "hubs.create",
             switch: "hubs.manage_over_rpc",
@@ -131,8 +131,8 @@ mod tests {
                 ["internal fault: ", "the disk is full"],
             ),
         ];
-        for (refused, code, parts) in cases {
-            let status = Status::from(refused);
+        for (rejected, code, parts) in cases {
+            let status = Status::from(rejected);
             assert_eq!(status.code(), code, "{status:?}");
             for part in parts {
                 assert!(status.message().contains(part), "{part:?} in {status:?}");

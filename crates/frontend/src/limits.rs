@@ -61,7 +61,7 @@ impl Limits {
         }
     }
 
-    /// Returns the name of the first limit that is 0, because such a limit would refuse everything.
+    /// Returns the name of the first limit that is 0, because such a limit would reject everything.
     pub(crate) fn zero(&self) -> Option<&'static str> {
         let Self {
             payload_bytes,

@@ -6,7 +6,7 @@
 //! ├── completions of work items, and all other calls ──────────────────┤
 //! ```
 //!
-//! Starts, events and signals are refused when they do not fit. A task hub may use three quarters of what the other
+//! Starts, events and signals are rejected when they do not fit. A task hub may use three quarters of what the other
 //! hubs leave free. A single hub can therefore use three quarters, two hubs three sevenths each, and there is always
 //! some memory left for another one.
 //!
@@ -26,7 +26,7 @@ use tokio::sync::oneshot;
 pub(crate) const SMALL_BYTES: u32 = 4 << 10;
 
 /// The metric that counts calls rejected for lack of memory.
-pub(crate) const REFUSED: &str = "longhaul_memory_refused_total";
+pub(crate) const REJECTED: &str = "longhaul_memory_refused_total";
 
 /// The memory for messages on one node.
 #[derive(Debug)]
@@ -288,7 +288,7 @@ impl BodyPermit {
             .free_for_clients(bytes_max)
             .min(for_bodies - accounts.bodies);
         if more > free && accounts.bodies > *held {
-            metrics::counter!(REFUSED).increment(1);
+            metrics::counter!(REJECTED).increment(1);
             return false;
         }
         accounts.bodies += more;

@@ -43,11 +43,11 @@ pub(crate) fn task_hub(metadata: &MetadataMap) -> Result<Option<HubName>, RuleVi
         return Ok(None);
     };
     if named.any(|other| other != first) {
-        return Err(HUB.refuse(&HUB_SEVERAL, ""));
+        return Err(HUB.reject(&HUB_SEVERAL, ""));
     }
     let name = first
         .to_str()
-        .map_err(|_| HUB.refuse(&HUB_UNREADABLE, ""))?;
+        .map_err(|_| HUB.reject(&HUB_UNREADABLE, ""))?;
     HUB.hub_name(name).map(Some)
 }
 
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hub_is_absent_named_once_or_refused() {
+    fn the_hub_is_absent_named_once_or_rejected() {
         let hub = |entries: &[_]| task_hub(&with(entries)).map(|hub| hub.map(|it| it.to_string()));
         assert_eq!(hub(&[]), Ok(None));
         assert_eq!(hub(&[("taskhub", "Orders")]), Ok(Some("Orders".to_owned())));
@@ -138,7 +138,7 @@ mod tests {
         );
         assert_eq!(
             hub(&[("taskhub", "a"), ("taskhub", "b")]),
-            Err(HUB.refuse(&HUB_SEVERAL, ""))
+            Err(HUB.reject(&HUB_SEVERAL, ""))
         );
         let long = "x".repeat(2048);
         let cases = [
@@ -147,15 +147,15 @@ mod tests {
             (&long, &HUB_LENGTH),
         ];
         for (bad, rule) in cases {
-            let refusal = hub(&[("taskhub", bad)]).expect_err(bad);
-            assert!(refusal.is(&HUB, rule), "{refusal}");
+            let rejection = hub(&[("taskhub", bad)]).expect_err(bad);
+            assert!(rejection.is(&HUB, rule), "{rejection}");
         }
         let mut foreign = MetadataMap::new();
         foreign.insert(
             "taskhub",
             MetadataValue::try_from(&b"h\xC3\xBCb"[..]).expect("opaque bytes"),
         );
-        let unreadable = HUB.refuse(&HUB_UNREADABLE, "");
+        let unreadable = HUB.reject(&HUB_UNREADABLE, "");
         assert_eq!(task_hub(&foreign), Err(unreadable));
     }
 

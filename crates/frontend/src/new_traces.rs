@@ -1,7 +1,7 @@
 //! Chooses the trace context of an instance whose start request has none.
 
 use bytes::Bytes;
-use longhaul_engine::batch::{BatchAnswer, EntityAction};
+use longhaul_engine::batch::{BatchResponse, EntityAction};
 use longhaul_engine::trace;
 use longhaul_types::TraceParent;
 use tonic::metadata::MetadataMap;
@@ -12,7 +12,7 @@ pub(crate) fn start(percent: u32, seed: impl FnOnce() -> String) -> Option<Bytes
 }
 
 /// Starts a trace for each orchestration that an entity, such as a schedule, starts without one.
-pub(crate) fn start_in_batch(answer: &mut BatchAnswer, percent: u32, completion_token: &str) {
+pub(crate) fn start_in_batch(answer: &mut BatchResponse, percent: u32, completion_token: &str) {
     for (index, action) in answer.actions.iter_mut().enumerate() {
         if let EntityAction::Start { trace, .. } = action
             && trace.is_none()

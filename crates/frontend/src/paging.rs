@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::validation::rules::PAGE_TOKEN;
 use crate::validation::{Row, RuleViolation};
 
-/// Version of the token layout. A token of another version is refused, and the client has to start again with the first
+/// Version of the token layout. A token of another version is rejected, and the client has to start again with the first
 /// page.
 const VERSION: u8 = 1;
 
@@ -174,7 +174,7 @@ impl Listing {
             None | Some("") => Ok(None),
             Some(token) => match self.opened(token, key) {
                 Some(position) => Ok(Some(position)),
-                None => Err(row.refuse(&PAGE_TOKEN, "")),
+                None => Err(row.reject(&PAGE_TOKEN, "")),
             },
         }
     }

@@ -1,4 +1,4 @@
-//! Maps refusals, failures and faults to gRPC status codes. No other module does this.
+//! Maps rejections, failures and faults to gRPC status codes. No other module does this.
 //!
 //! | case | status | what SDKs do |
 //! |---|---|---|
@@ -35,7 +35,7 @@ use crate::work_item::MalformedEvent;
 /// Prefix of the message of each INTERNAL error that a method returns.
 pub(crate) const FAULT_PREFIX: &str = "internal fault: ";
 
-/// Time for which a client waits before it repeats a call that was refused because of overload. Source: gRFC A6, retry
+/// Time for which a client waits before it repeats a call that was rejected because of overload. Source: gRFC A6, retry
 /// pushback.
 const OVERLOAD_PUSHBACK: Duration = Duration::from_millis(200);
 
@@ -65,18 +65,18 @@ pub(crate) fn of_reply(reply: Reply, id: &InstanceId) -> Result<(), Status> {
         Reply::NotFound => Err(no_instance(id).into()),
         Reply::AlreadyExists(status) => {
             let found = format!("'{id}' and is {}", name_of(status));
-            Err(START_ID.refuse(&ID_TAKEN, found).into())
+            Err(START_ID.reject(&ID_TAKEN, found).into())
         }
-        Reply::ContradictoryReuse => Err(START_REUSE.refuse(&REUSE_CONTRADICTORY, "").into()),
-        Reply::NotEnded(status) => Err(RESTART_STATE.refuse(&NOT_ENDED, name_of(status)).into()),
-        Reply::NotFailed(status) => Err(REWIND_STATE.refuse(&NOT_FAILED, name_of(status)).into()),
+        Reply::ContradictoryReuse => Err(START_REUSE.reject(&REUSE_CONTRADICTORY, "").into()),
+        Reply::NotEnded(status) => Err(RESTART_STATE.reject(&NOT_ENDED, name_of(status)).into()),
+        Reply::NotFailed(status) => Err(REWIND_STATE.reject(&NOT_FAILED, name_of(status)).into()),
         Reply::NotRewound(Obstacle::ExecutionChanged) => Err(Status::failed_precondition(format!(
             "instance '{id}' has changed while the rewind was being checked; look at its current state before you rewind it again"
         ))),
         Reply::NotRewound(_) => Err(Status::failed_precondition(rewind_not_allowed(id))),
         Reply::NotRaised(obstacle) => Err(not_raised(obstacle, id)),
         Reply::Stale
-        | Reply::Refused
+        | Reply::Rejected
         | Reply::Purged { .. }
         | Reply::Moved
         | Reply::Received { .. } => Err(fault("unexpected reply to a client's command")),
@@ -90,7 +90,7 @@ pub(crate) fn rewind_not_allowed(id: &InstanceId) -> String {
 
 fn not_raised(obstacle: EventObstacle, id: &InstanceId) -> Status {
     match obstacle {
-        EventObstacle::Ended(status) => EVENT_STATE.refuse(&FINISHED, name_of(status)).into(),
+        EventObstacle::Ended(status) => EVENT_STATE.reject(&FINISHED, name_of(status)).into(),
         EventObstacle::OtherExecution => Status::failed_precondition(format!(
             "the event was not raised, because it names an execution of instance '{id}' that is not the current one: \
              leave out the execution ID"
@@ -167,9 +167,9 @@ pub(crate) fn draining() -> Status {
     Status::unavailable("the server is shutting down: connect again")
 }
 
-/// Returns the refusal for an id that no instance has.
+/// Returns the rejection for an id that no instance has.
 pub(crate) fn no_instance(id: &InstanceId) -> RuleViolation {
-    ORCHESTRATION_ID.refuse(&NO_INSTANCE, id)
+    ORCHESTRATION_ID.reject(&NO_INSTANCE, id)
 }
 
 /// Returns the status for an internal fault.
@@ -179,7 +179,7 @@ pub(crate) fn fault(what: impl std::fmt::Display) -> Status {
 
 impl From<UnknownHub> for Status {
     fn from(UnknownHub { name }: UnknownHub) -> Self {
-        HUB_EXISTS.refuse(&HUB_UNKNOWN, name).into()
+        HUB_EXISTS.reject(&HUB_UNKNOWN, name).into()
     }
 }
 
@@ -281,7 +281,7 @@ mod tests {
                 "at most 5000 events or 16 MiB",
             ),
             (Reply::Stale, Code::Internal, FAULT_PREFIX),
-            (Reply::Refused, Code::Internal, FAULT_PREFIX),
+            (Reply::Rejected, Code::Internal, FAULT_PREFIX),
             (Reply::Received { through: 1 }, Code::Internal, FAULT_PREFIX),
         ];
         assert!(of_reply(Reply::Done, &id()).is_ok());

@@ -49,7 +49,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> ResponseFuture<T> {
-        match refused(request.method(), request.headers()) {
+        match rejected(request.method(), request.headers()) {
             Some(status) => ResponseFuture::NoCall(status),
             None => ResponseFuture::OfCall(self.0.call(request)),
         }
@@ -60,7 +60,7 @@ where
 ///
 /// This also protects a server without credentials on the same machine as a browser. A browser lets any web page send
 /// it a request with a plain content type, but not one with the content type of gRPC.
-fn refused(method: &Method, headers: &HeaderMap) -> Option<StatusCode> {
+fn rejected(method: &Method, headers: &HeaderMap) -> Option<StatusCode> {
     if method != Method::POST {
         return Some(StatusCode::METHOD_NOT_ALLOWED);
     }

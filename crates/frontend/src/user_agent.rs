@@ -6,7 +6,7 @@ const PYTHON: &[&str] = &["python/"];
 const DOTNET: &[&str] = &["dotnet/"];
 
 /// Returns whether the SDK's gRPC library receives at most 4 MiB by default. The one for Node.js has no limit.
-pub(crate) fn refuses_long_messages(agent: &str) -> bool {
+pub(crate) fn rejects_long_messages(agent: &str) -> bool {
     names(agent, &[PYTHON, JAVA, DOTNET, GO])
 }
 

@@ -41,7 +41,7 @@ struct Setting {
     key: &'static str,
     files: Arc<WatchedFiles<Vec<CertificateFile>, TlsError>>,
     /// Why the present content is not usable.
-    refused: Mutex<Option<String>>,
+    rejected: Mutex<Option<String>>,
 }
 
 impl CertificateWatch {
@@ -55,13 +55,13 @@ impl CertificateWatch {
             ("cluster.tls", peer_port::tls_files(config).map(for_nodes)),
         ];
         let settings = watched.into_iter().filter_map(|(key, files)| {
-            let refused = Mutex::default();
+            let rejected = Mutex::default();
             Some(
                 files?
                     .map(|files| Setting {
                         key,
                         files,
-                        refused,
+                        rejected,
                     })
                     .context(key),
             )
@@ -76,11 +76,11 @@ impl CertificateWatch {
         for Setting {
             key,
             files,
-            refused,
+            rejected,
         } in self.0.iter()
         {
             findings.extend(files.current().iter().filter_map(|file| file.finding(now)));
-            findings.extend(refused.lock().as_ref().map(|reason| {
+            findings.extend(rejected.lock().as_ref().map(|reason| {
                 finding(
                     Severity::Warning,
                     FindingKind::CertificateNotReloaded,
@@ -119,8 +119,8 @@ impl CertificateWatch {
 
     fn refresh(&self) {
         for setting in self.0.iter() {
-            let refused = setting.files.refresh().err();
-            *setting.refused.lock() = refused.map(|error| error.to_string());
+            let rejected = setting.files.refresh().err();
+            *setting.rejected.lock() = rejected.map(|error| error.to_string());
         }
     }
 
@@ -175,7 +175,7 @@ fn for_nodes(tls: TlsFiles) -> Watched {
             .max()
             .unwrap_or(0);
         let at = UnixTime::since_unix_epoch(Duration::from_secs(begins.try_into().unwrap_or(0)));
-        own.unfit = tls.why_refused(&chain, authorities(&tls.authorities, &contents[2])?, at);
+        own.unfit = tls.why_rejected(&chain, authorities(&tls.authorities, &contents[2])?, at);
         let trusted = certificates(&tls.authorities, &contents[2])?;
         Ok(vec![
             own,

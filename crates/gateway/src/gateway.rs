@@ -247,7 +247,7 @@ impl Gateway {
                 &longhaul_frontend::SERVICES,
                 side_routes(health, routes)?,
             );
-            // A single node leads its partitions after a moment. Clients that connect before would be refused, so it
+            // A single node leads its partitions after a moment. Clients that connect before would be rejected, so it
             // accepts none until then.
             drop(timeout(RETRY_TIMEOUT, node.wait_for_leaders()).await);
             let mut sockets = Vec::new();
@@ -306,7 +306,7 @@ impl Gateway {
 }
 
 impl GrpcPort {
-    /// Reports the node as not ready, and refuses new streams of workers.
+    /// Reports the node as not ready, and rejects new streams of workers.
     pub async fn announce_stop(&mut self) {
         self.probe.abort();
         // Wait, so that the probe cannot set the node ready again.

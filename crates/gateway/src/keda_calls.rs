@@ -24,7 +24,7 @@ pub const TASK_HUB: &str = "taskhubName";
 /// The key with the credential. KEDA replaces the name of an environment variable by its value.
 pub const KEY: &str = "keyFromEnv";
 
-/// The reason for the refusal of a caller without a credential, if the server needs one.
+/// The reason for the rejection of a caller without a credential, if the server needs one.
 pub(crate) const NO_CREDENTIAL: &str = "this server requires authentication: set keyFromEnv in the trigger metadata \
      to the name of an environment variable on the workers that contains an API key, or give KEDA a client \
      certificate; see https://github.com/longhaul/longhaul/blob/main/docs/operate/autoscaling.md";
@@ -84,7 +84,7 @@ pub async fn restore_message(mut request: Request<Body>) -> Request<Body> {
     request
 }
 
-/// Returns the metadata of the trigger in a message; `None` if it cannot be decoded. The service refuses such a message.
+/// Returns the metadata of the trigger in a message; `None` if it cannot be decoded. The service rejects such a message.
 fn metadata(path: &str, mut message: Bytes) -> Option<BTreeMap<String, String>> {
     let is_compressed = message.try_get_u8().ok()? != 0;
     let length = usize::try_from(message.try_get_u32().ok()?).ok()?;
@@ -103,7 +103,7 @@ fn add_headers(
     headers: &mut http::HeaderMap,
     metadata: &BTreeMap<String, String>,
 ) -> Result<(), Status> {
-    // The service refuses invalid names.
+    // The service rejects invalid names.
     let hub = metadata.get(TASK_HUB).map(|name| HubName::parse(name));
     if let Some(Ok(hub)) = hub {
         let hub = HeaderValue::from_str(hub.as_str()).expect("letters, digits, '-', '_' and '.'");
@@ -177,10 +177,10 @@ mod tests {
 
     #[test]
     fn a_value_that_is_no_key_is_not_shown() {
-        let refused = add_headers(&mut HeaderMap::new(), &of(&[(KEY, "two\nlines")]));
-        let refused = refused.expect_err("refused");
-        assert_eq!(refused.code(), tonic::Code::Unauthenticated);
-        assert!(!refused.message().contains("lines"), "{refused}");
+        let rejected = add_headers(&mut HeaderMap::new(), &of(&[(KEY, "two\nlines")]));
+        let rejected = rejected.expect_err("refused");
+        assert_eq!(rejected.code(), tonic::Code::Unauthenticated);
+        assert!(!rejected.message().contains("lines"), "{rejected}");
     }
 
     #[test]

@@ -290,18 +290,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reserved_port_refuses_connections_until_it_listens() {
+    async fn a_reserved_port_rejects_connections_until_it_listens() {
         let reserved = Reserved::bind(&ListenAddress::localhost(0), PURPOSE).expect("free");
         let port = reserved.address.port;
         let connect = || tokio::net::TcpStream::connect(("127.0.0.1", port));
-        let refused = connect().await.expect_err("no listener");
-        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+        let rejected = connect().await.expect_err("no listener");
+        assert_eq!(rejected.kind(), io::ErrorKind::ConnectionRefused);
         let _listeners = reserved.listen().expect("ours");
         connect().await.expect("waits to be accepted");
     }
 
     #[tokio::test]
-    async fn addresses_of_other_machines_are_refused() {
+    async fn addresses_of_other_machines_are_rejected() {
         let elsewhere: ListenAddress = "192.0.2.1:0".parse().expect("valid");
         let error = Listeners::bind(&elsewhere, PURPOSE)
             .await

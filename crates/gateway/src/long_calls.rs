@@ -53,7 +53,7 @@ impl Endings for LongCalls {
         if !is_long(call.path) {
             return None;
         }
-        // If the name is invalid, the service refuses the call at once.
+        // If the name is invalid, the service rejects the call at once.
         let name = match call.headers.get(&longhaul_frontend::TASK_HUB_HEADER) {
             Some(name) => HubName::parse(name.to_str().ok()?).ok()?,
             None => self.default_hub.clone(),
@@ -96,7 +96,7 @@ fn is_worker_stream(path: &str) -> bool {
     path.ends_with("/GetWorkItems")
 }
 
-/// Returns the status for a deleted hub. It begins like the refusal of an unknown hub, because workers recognise that
+/// Returns the status for a deleted hub. It begins like the rejection of an unknown hub, because workers recognise that
 /// text and wait for the hub.
 fn deleted(name: &HubName) -> Status {
     Status::not_found(format!(

@@ -32,7 +32,7 @@ impl StandbyPorts {
         let tls = ClientTls::load(config).context("listen.tls")?;
         let readiness = Readiness::default();
         readiness.set(Some(NotReady::Standby)).await;
-        let routes = probes(readiness).fallback(refuse);
+        let routes = probes(readiness).fallback(reject);
         let metrics = Router::new().route("/metrics", get(async move || page.render()));
         let metrics = metrics.route_layer(from_fn_with_state(
             Scrapers::new(gate, config),
@@ -45,7 +45,7 @@ impl StandbyPorts {
     }
 }
 
-async fn refuse(headers: HeaderMap) -> Response {
+async fn reject(headers: HeaderMap) -> Response {
     let (why, kind) = (
         NotReady::Standby.to_string(),
         headers.get(header::CONTENT_TYPE),

@@ -72,7 +72,7 @@ impl ClientCertificate {
     pub(crate) const REVOKED: &str =
         "the certificate of this connection was revoked, or its certificate authority was removed";
 
-    /// Returns whether `auth.authorities` has changed since the handshake, and would refuse the certificate now.
+    /// Returns whether `auth.authorities` has changed since the handshake, and would reject the certificate now.
     pub(crate) fn is_revoked(&self) -> bool {
         let (current, mut accepted_by) = (self.files.current(), self.accepted_by.lock());
         if Arc::ptr_eq(&current, &accepted_by) {
@@ -161,7 +161,7 @@ impl ClientTls {
                 on_change();
                 let outcome = match outcome {
                     Reload::Taken => "taken",
-                    Reload::Refused => "refused",
+                    Reload::Rejected => "refused",
                 };
                 counter!(RELOADS, "outcome" => outcome).increment(1);
             },

@@ -1,4 +1,4 @@
-//! Refuses HTTP requests that are caused by pages of other sites. Such a page could
+//! Rejects HTTP requests that are caused by pages of other sites. Such a page could
 //! otherwise use the permissions of anonymous callers, or a user's session, through the browser of a user who can reach the server.
 //!
 //! ```text
@@ -48,7 +48,7 @@ pub struct AllowedHosts {
 /// The request header with the id of the cluster, which pages of this server send with every change.
 const CLUSTER: &str = "x-longhaul-cluster";
 
-/// People sign in and out here, also on a server that refuses changes.
+/// People sign in and out here, also on a server that rejects changes.
 const SESSION: &str = "/api/v1/session";
 
 impl AllowedHosts {
@@ -207,7 +207,7 @@ fn is_json(headers: &HeaderMap) -> bool {
     kind.eq_ignore_ascii_case("application/json")
 }
 
-/// Middleware for pages outside the API, which refuses unknown host names.
+/// Middleware for pages outside the API, which rejects unknown host names.
 pub async fn check_host(
     State((allowed, reach)): State<(AllowedHosts, Exposure)>,
     request: Request,
@@ -215,11 +215,11 @@ pub async fn check_host(
 ) -> Response {
     match allowed.check_host(reach, host(request.uri(), request.headers()).as_ref()) {
         Ok(()) => next.run(request).await,
-        Err(refusal) => refusal.into_response(),
+        Err(rejection) => rejection.into_response(),
     }
 }
 
-/// Middleware that refuses disallowed requests and adds security headers to every response.
+/// Middleware that rejects disallowed requests and adds security headers to every response.
 pub(crate) async fn guard(State(api): State<ApiState>, request: Request, next: Next) -> Response {
     let reach = request.extensions().get::<Exposure>().copied();
     let let_in = api.allowed_hosts().let_in(
@@ -230,7 +230,7 @@ pub(crate) async fn guard(State(api): State<ApiState>, request: Request, next: N
     );
     let mut response = match let_in {
         Ok(()) => next.run(request).await,
-        Err(refusal) => refusal.into_response(),
+        Err(rejection) => rejection.into_response(),
     };
     // Payloads contain text of user programs: browsers must not render it as a page, and other sites must not embed it.
     for (name, value) in [
@@ -276,11 +276,11 @@ mod tests {
         method: Method,
         headers: &[(&'static str, &str)],
     ) -> Option<ErrorCode> {
-        let refusal = refusal(allowed_hosts, reach, method, headers);
-        refusal.map(|refusal| refusal.code())
+        let rejection = rejection(allowed_hosts, reach, method, headers);
+        rejection.map(|rejection| rejection.code())
     }
 
-    fn refusal(
+    fn rejection(
         allowed_hosts: &AllowedHosts,
         reach: Exposure,
         method: Method,
@@ -316,10 +316,10 @@ mod tests {
             assert_eq!(get(&named, Exposure::Machine, host), None, "{host}");
         }
         for host in ["evil.example:8082", "localhost.evil.example"] {
-            let refused = Some(ErrorCode::ForbiddenOrigin);
-            assert_eq!(get(&named, Exposure::Machine, host), refused, "{host}");
-            assert_eq!(get(&named, Exposure::Network, host), refused, "{host}");
-            assert_eq!(get(&unnamed, Exposure::Machine, host), refused, "{host}");
+            let rejected = Some(ErrorCode::ForbiddenOrigin);
+            assert_eq!(get(&named, Exposure::Machine, host), rejected, "{host}");
+            assert_eq!(get(&named, Exposure::Network, host), rejected, "{host}");
+            assert_eq!(get(&unnamed, Exposure::Machine, host), rejected, "{host}");
             assert_eq!(get(&unnamed, Exposure::Network, host), None, "{host}");
         }
     }
@@ -343,12 +343,16 @@ mod tests {
             ("sec-fetch-site", "cross-site"),
             ("sec-fetch-site", "same-site"),
         ] {
-            let refused = post(&[host, JSON, (name, value)]);
-            assert_eq!(refused, Some(ErrorCode::ForbiddenOrigin), "{name}: {value}");
+            let rejected = post(&[host, JSON, (name, value)]);
+            assert_eq!(
+                rejected,
+                Some(ErrorCode::ForbiddenOrigin),
+                "{name}: {value}"
+            );
         }
         for kind in ["text/plain", "application/x-www-form-urlencoded"] {
-            let refused = post(&[host, same, ("content-type", kind)]);
-            assert_eq!(refused, Some(ErrorCode::UnsupportedMediaType), "{kind}");
+            let rejected = post(&[host, same, ("content-type", kind)]);
+            assert_eq!(rejected, Some(ErrorCode::UnsupportedMediaType), "{kind}");
         }
         assert_eq!(post(&[host, same]), Some(ErrorCode::UnsupportedMediaType));
     }
@@ -360,13 +364,13 @@ mod tests {
         const SAME: (&str, &str) = ("sec-fetch-site", "same-origin");
         let post = |hosts: &[&str], origin, proof: &[(&'static str, &str)]| {
             let headers = [&[ASKED, JSON, ("origin", origin)], proof].concat();
-            let refused = refusal(
+            let rejected = rejection(
                 &allowed_hosts(hosts, false),
                 Exposure::Machine,
                 Method::POST,
                 &headers,
             );
-            refused.map(|refusal| refusal.hint_text().unwrap_or_default().to_owned())
+            rejected.map(|rejection| rejection.hint_text().unwrap_or_default().to_owned())
         };
         for origin in [
             "https://dash.example",
@@ -382,7 +386,7 @@ mod tests {
             let other_site = [("sec-fetch-site", "cross-site"), OUR_CLUSTER];
             assert!(post(&["dash.example"], origin, &other_site).is_some());
         }
-        // If names are configured, all others are refused.
+        // If names are configured, all others are rejected.
         let page = "http://dash.example";
         let hint = "add \"dash.example\" to dashboard.hosts";
         for hosts in [&[][..], &["other.example"]] {
@@ -400,14 +404,14 @@ mod tests {
             JSON,
             ("origin", "http://dash.example:3000"),
         ];
-        let refused = ask(&allowed_hosts, Method::POST, &headers);
-        assert_eq!(refused, Some(ErrorCode::ForbiddenOrigin));
+        let rejected = ask(&allowed_hosts, Method::POST, &headers);
+        assert_eq!(rejected, Some(ErrorCode::ForbiddenOrigin));
         let proxied = [&headers[..], &[OUR_CLUSTER]].concat();
         assert_eq!(ask(&allowed_hosts, Method::POST, &proxied), None);
     }
 
     #[test]
-    fn a_read_only_server_refuses_changes() {
+    fn a_read_only_server_rejects_changes() {
         let allowed_hosts = allowed_hosts(&[], true);
         assert_eq!(ask(&allowed_hosts, Method::GET, &[]), None);
         assert_eq!(

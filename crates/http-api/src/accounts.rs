@@ -105,7 +105,7 @@ pub trait Accounts: Send + Sync + 'static {
     /// Returns all lock-outs.
     fn lock_outs(&self) -> LockOutList;
 
-    /// Refuses all credentials of a principal from now on.
+    /// Rejects all credentials of a principal from now on.
     ///
     /// # Errors
     /// [`AccountError`].

@@ -18,7 +18,7 @@ pub(crate) struct ApiError(Box<Error>);
 const RETRY_SECONDS: u16 = 1;
 
 impl ApiError {
-    /// Creates a refusal. A long message is shortened, because those of libraries quote whole values.
+    /// Creates a rejection. A long message is shortened, because those of libraries quote whole values.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self(Box::new(Error {
             code,
@@ -219,9 +219,9 @@ mod tests {
             (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
             (Code::Internal, StatusCode::INTERNAL_SERVER_ERROR),
         ] {
-            let refusal = ApiError::from(Status::new(code, "why"));
-            assert_eq!(refusal.message(), "why");
-            let response = refusal.into_response();
+            let rejection = ApiError::from(Status::new(code, "why"));
+            assert_eq!(rejection.message(), "why");
+            let response = rejection.into_response();
             assert_eq!(response.status(), expected, "{code}");
             let later = matches!(code, Code::ResourceExhausted | Code::Unavailable);
             assert_eq!(response.headers().contains_key(header::RETRY_AFTER), later);

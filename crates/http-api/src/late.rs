@@ -19,7 +19,7 @@ use crate::accounts::OverTls;
 use crate::api_error::ApiError;
 use crate::{Api, routes};
 
-/// Forwards requests to the API while it is available, and refuses them otherwise. Cheap to clone.
+/// Forwards requests to the API while it is available, and rejects them otherwise. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct LateApi(Arc<RwLock<Option<Router>>>);
 
@@ -29,7 +29,7 @@ impl LateApi {
         *self.0.write() = Some(api.routes().fallback(routes::unknown));
     }
 
-    /// Refuses requests from now on, and drops the API when its last request has ended.
+    /// Rejects requests from now on, and drops the API when its last request has ended.
     pub fn close(&self) {
         *self.0.write() = None;
     }
@@ -90,7 +90,7 @@ mod tests {
     async fn routes_get_the_audit_notes_and_the_address_of_the_client() {
         let handler = async |Extension(notes): Extension<AuditNotes>,
                              Extension(client): Extension<IpAddr>| {
-            notes.refused(client.to_string());
+            notes.rejected(client.to_string());
         };
         let late = LateApi(Arc::new(RwLock::new(Some(Router::new().fallback(handler)))));
         let (notes, mut request) = (AuditNotes::default(), Request::new(Body::empty()));
@@ -99,6 +99,6 @@ mod tests {
             .extensions_mut()
             .insert(IpAddr::from([127, 0, 0, 2]));
         forward(State((late, Exposure::Machine)), request).await;
-        assert_eq!(notes.take().refusal.as_deref(), Some("127.0.0.2"));
+        assert_eq!(notes.take().rejection.as_deref(), Some("127.0.0.2"));
     }
 }

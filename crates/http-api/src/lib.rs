@@ -9,7 +9,7 @@
 //!             why, filter, render                    pure functions: explanations, filter syntax, type conversion
 //! ```
 //!
-//! `access` refuses requests that other sites cause, and `permissions` those for which the caller has no right.
+//! `access` rejects requests that other sites cause, and `permissions` those for which the caller has no right.
 //!
 //! Every node serves the data of the whole cluster. Searches have a budget on each node, because dashboards must not
 //! slow down orchestrations. Payloads are passed on as text, without interpretation.

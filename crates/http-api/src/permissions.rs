@@ -1,4 +1,4 @@
-//! Refuses HTTP requests for which the caller has no right. The rights that each route needs are listed in
+//! Rejects HTTP requests for which the caller has no right. The rights that each route needs are listed in
 //! `longhaul_auth::calls`.
 
 use std::sync::Arc;
@@ -35,22 +35,22 @@ pub(crate) async fn check(
     let route = route.as_ref().map_or("", MatchedPath::as_str);
     let Some(rule) = calls::http(request.method().as_str(), route) else {
         // A test makes sure that there is no such route.
-        let refusal = ApiError::new(
+        let rejection = ApiError::new(
             ErrorCode::PermissionDenied,
             "this route has no permission rule",
         );
-        return refusal.into_response();
+        return rejection.into_response();
     };
     let route = route_of(&mut request, rule, route.contains("/taskhubs/")).await;
     let notes: AuditNotes = request.extensions().get().cloned().unwrap_or_default();
     notes.route(route.clone());
     if rule.needs != Needs::Nothing
-        && let Err(refusal) = permit(&admit, &mut request, &route)
+        && let Err(rejection) = permit(&admit, &mut request, &route)
     {
-        if refusal.code() == ErrorCode::PermissionDenied {
-            notes.refused(refusal.message().to_owned());
+        if rejection.code() == ErrorCode::PermissionDenied {
+            notes.rejected(rejection.message().to_owned());
         }
-        return refusal.into_response();
+        return rejection.into_response();
     }
     let caller = request.extensions().get::<Permitted>().cloned();
     let identity = caller.as_ref().map(|it| it.caller().identity());
@@ -65,7 +65,7 @@ fn permit(admit: &Admit, request: &mut Request, route: &Route) -> Result<(), Api
             "the request has not been authenticated",
         )
     })?;
-    let caller = caller.map_err(|error| refused(&error))?;
+    let caller = caller.map_err(|error| rejected(&error))?;
     let checked = caller.check(route.rule.needs, &route.hub);
     checked.map_err(|forbidden| match caller.credential.kind {
         CredentialKind::None if !longhaul_auth::is_internal_hub(&route.hub) => sign_in_first(),
@@ -108,7 +108,7 @@ async fn route_of(request: &mut Request, rule: Rule, is_of_azure: bool) -> Route
     }
 }
 
-fn refused(error: &SignInError) -> ApiError {
+fn rejected(error: &SignInError) -> ApiError {
     let code = match error {
         SignInError::Missing(_) | SignInError::Invalid(_) => ErrorCode::Unauthenticated,
         SignInError::Unavailable(_) => ErrorCode::Unavailable,

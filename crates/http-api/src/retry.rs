@@ -237,9 +237,9 @@ fn timers_created_after(runs: Vec<Bytes>, time: Time) -> Vec<i32> {
 }
 
 fn nothing_waits(uncertain: Option<Phrase>) -> ApiError {
-    let refusal = |message| ApiError::new(ErrorCode::FailedPrecondition, message);
+    let rejection = |message| ApiError::new(ErrorCode::FailedPrecondition, message);
     match uncertain {
-        Some(name) => refusal(
+        Some(name) => rejection(
             "its timer follows a failure, but is not known to be the backoff before a retry, so it only fires if you force it",
         )
         .about("force")
@@ -247,7 +247,7 @@ fn nothing_waits(uncertain: Option<Phrase>) -> ApiError {
             "if the code retries {name}, repeat the request with --force, or with \"force\": true",
             name
         )),
-        None => refusal("the instance has no step waiting for a retry, and no parked or held work")
+        None => rejection("the instance has no step waiting for a retry, and no parked or held work")
             .hint("check what the instance is waiting for; if a sub-orchestration is the cause, retry that one"),
     }
 }

@@ -40,7 +40,7 @@ pub type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, std::convert
 /// Sets the log level of the process. Returns an error if the level is invalid.
 pub type SetLogLevel = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
 
-/// Asks for new bases in the continuous backup. Returns the time of the request, or the reason why it is refused.
+/// Asks for new bases in the continuous backup. Returns the time of the request, or the reason why it is rejected.
 pub type RenewBases = Arc<dyn Fn() -> Result<Time, String> + Send + Sync>;
 
 /// Collects diagnostic data of the node.
@@ -189,8 +189,8 @@ pub enum HubChangeError {
 }
 
 impl From<HubChangeError> for ApiError {
-    fn from(refusal: HubChangeError) -> Self {
-        match refusal {
+    fn from(rejection: HubChangeError) -> Self {
+        match rejection {
             HubChangeError::Invalid { field, reason } => Self::invalid(reason).about(field),
             HubChangeError::NotNow(reason) => Self::new(ErrorCode::FailedPrecondition, reason),
             HubChangeError::Unavailable(reason) => Self::new(ErrorCode::Unavailable, reason),

@@ -33,13 +33,13 @@ pub(crate) async fn not_found(
         let view = tokio::time::timeout(TIMEOUT, api.look_up(&key)).await;
         matches!(view, Ok(Ok(Some(_)))).then_some(name)
     });
-    let refusal = api.no_instance(hub, id);
+    let rejection = api.no_instance(hub, id);
     match join_all(lookups).await.into_iter().flatten().next() {
-        Some(other) => refusal.hint(phrase!(
+        Some(other) => rejection.hint(phrase!(
             "task hub {other} has an instance with this ID; run `longhaul instance get {id} --hub {other}`",
             other = Phrase::name(other.as_str()),
             id = Phrase::name(id),
         )),
-        None => refusal,
+        None => rejection,
     }
 }

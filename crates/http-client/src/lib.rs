@@ -93,7 +93,7 @@ impl HttpClient {
         })
     }
 
-    /// Refuses responses with a longer body.
+    /// Rejects responses with a longer body.
     #[must_use]
     pub fn with_response_bytes_max(self, response_bytes_max: usize) -> Self {
         Self {

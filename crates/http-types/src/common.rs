@@ -165,7 +165,7 @@ impl ActionPermit {
         }
     }
 
-    /// Creates a permit that refuses the action, with the reason.
+    /// Creates a permit that rejects the action, with the reason.
     #[must_use]
     pub fn no(reason: impl Into<String>) -> Self {
         Self {
@@ -211,7 +211,7 @@ pub enum ErrorCode {
     Unauthenticated,
     /// The caller or the configuration does not permit the request: HTTP 403.
     PermissionDenied,
-    /// The server refuses changes over HTTP, see `dashboard.read_only`: HTTP 403.
+    /// The server rejects changes over HTTP, see `dashboard.read_only`: HTTP 403.
     ReadOnly,
     /// The request comes from a page of another site: HTTP 403.
     ForbiddenOrigin,

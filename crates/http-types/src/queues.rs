@@ -149,7 +149,7 @@ pub struct Queues {
     pub unreachable_partitions: Vec<u32>,
 }
 
-/// The parameter of a change of task queues with which it is refused if it lets paused work go. That refusal has it as its `field`.
+/// The parameter of a change of task queues with which it is rejected if it lets paused work go. That rejection has it as its `field`.
 pub const KEEP_PAUSES: &str = "keepPauses";
 
 /// A request to replace the settings of several task queues. Existing pauses are unaffected.

@@ -450,9 +450,9 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     }
 
     /// Forgets all holders of places, and ends the session.
-    pub fn clear_places(&mut self) {
+    pub fn clear_instance_slots(&mut self) {
         self.close();
-        self.ledger.clear_places();
+        self.ledger.clear_instance_slots();
     }
 
     /// Removes the lanes that have had no item since the last call.

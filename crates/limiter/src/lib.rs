@@ -12,7 +12,7 @@
 //! 1. A new limiter grants nothing until the ranges of its sessions cover all instances.
 //! 2. A leader confirms its leadership after it has learnt the limiter's id, and before it opens a session.
 //! 3. The limiter's partition confirms its leadership before it accepts a session.
-//! 4. The limiter refuses a session that is older than one that it knows for the same instances.
+//! 4. The limiter rejects a session that is older than one that it knows for the same instances.
 //! 5. The limiter ignores reports of earlier sessions. It keeps their numbers until a later session replaces them.
 //! 6. A leader drops its unused permits when it opens a session, and ignores answers of earlier ones.
 
@@ -30,7 +30,8 @@ pub use gate::{Gate, Hold, Holders, LaneKey, LaneView, PERMIT_LIFETIME, Permitte
 pub use hub_queues::{Change, HubQueues, QUEUES_MAX, QUEUES_PER_HUB_MAX, Queue};
 pub use limiter::{Limit, Limiter, SILENCE_MAX, Status};
 pub use protocol::{
-    Account, Answer, Demand, Grant, Need, Report, SessionId, Usage, Vacancy, Want, WorkerPool,
+    Account, Demand, Grant, Need, Report, ReportResponse, SessionId, Usage, Vacancy, Want,
+    WorkerPool,
 };
 pub use selection::{
     DEFAULT_QUEUE, PRIORITY_TAG, QUEUE_TAG, Selection, Tags, Work, id_with_tenants,

@@ -9,9 +9,9 @@ mod lane;
 mod lookups;
 mod meter;
 mod passing;
-mod place_counts;
 mod queue;
 mod ranking;
+mod slot_counts;
 mod start_order;
 mod tenants;
 
@@ -23,10 +23,10 @@ use std::time::{Duration, Instant};
 use longhaul_types::HashRange;
 
 use self::coverage::Coverage;
-use self::place_counts::SessionNumber;
 use self::queue::{Granted, QueueState};
+use self::slot_counts::SessionNumber;
 use crate::hub_queues::HubQueues;
-use crate::protocol::{Account, Answer, Grant, Need, Report, SessionId, Usage, Vacancy};
+use crate::protocol::{Account, Grant, Need, Report, ReportResponse, SessionId, Usage, Vacancy};
 use crate::values::QueueName;
 
 /// A partition that sends no report for this long counts as holding nothing.
@@ -210,8 +210,11 @@ impl Limiter {
     }
 
     /// Handles a report. Before one that opens a session, the caller must confirm that no later limiter exists.
-    pub fn report(&mut self, report: Report, now: Instant) -> Answer {
-        let (range, reopen) = (report.session.range, Answer::Reopen { limiter: self.id });
+    pub fn report(&mut self, report: Report, now: Instant) -> ReportResponse {
+        let (range, reopen) = (
+            report.session.range,
+            ReportResponse::Reopen { limiter: self.id },
+        );
         if (report.limiter, report.sorted_at) != (self.id, self.queues.sorted_at()) {
             return reopen;
         }
@@ -475,7 +478,7 @@ impl Limiter {
         }
     }
 
-    fn hand_out(&mut self, range: HashRange) -> Option<Answer> {
+    fn hand_out(&mut self, range: HashRange) -> Option<ReportResponse> {
         let session = self.sessions.get_mut(&range)?;
         session.knows_contention = !self.contended.is_empty();
         let mut grants = Vec::new();
@@ -491,7 +494,7 @@ impl Limiter {
         }
         let lookups = session.vacancies.iter().filter(|it| it.is_lookup());
         session.lookups.extend(lookups.map(|it| it.account.clone()));
-        Some(Answer::Permits {
+        Some(ReportResponse::Permits {
             grants,
             is_contended: session.knows_contention,
             vacancies: std::mem::take(&mut session.vacancies),
@@ -520,7 +523,7 @@ impl Limiter {
         };
         if session.has_had_instances {
             let states = self.states.values_mut();
-            states.for_each(|it| it.release_places(session.number));
+            states.for_each(|it| it.release_instance_slots(session.number));
         }
         for (account, usage) in session.usage {
             if let Some(state) = self.states.get_mut(&account.queue) {

@@ -240,7 +240,7 @@ impl Vacancy {
 
 /// The limiter's answer to a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ReportResponse {
     /// The report counts.
     Permits {
         /// The new permits, in the order in which they are to be used.

@@ -470,13 +470,13 @@ mod tests {
     #[test]
     fn two_task_queues_cannot_list_one_name() {
         let second = ("second", listing(WorkKind::Activity, &["CHARGECARD"]));
-        let refused = queues()
+        let rejected = queues()
             .check(&setting([second.clone()]))
             .expect_err("it is listed");
-        assert_eq!(refused.field, "activities");
+        assert_eq!(rejected.field, "activities");
         assert!(
-            refused.reason.contains("task queue exact lists"),
-            "{refused}"
+            rejected.reason.contains("task queue exact lists"),
+            "{rejected}"
         );
         assert_eq!(
             queues().check(&setting([second, ("exact", Definition::default())])),

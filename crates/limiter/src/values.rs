@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_values_are_refused_with_the_right_form() {
+    fn wrong_values_are_rejected_with_the_right_form() {
         for text in ["100", "0/s", "-1/s", "0.5/s", "5/d", "/s", ""] {
             assert!(text.parse::<Rate>().expect_err(text).contains("100/s"));
         }

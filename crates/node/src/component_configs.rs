@@ -153,7 +153,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         start_trace_percent: config.telemetry.start_trace_percent,
         park_after: config.work_items.park_after,
         park_retry: config.work_items.park_retry,
-        patience: longhaul_dispatch::Patience {
+        patience: longhaul_dispatch::Thresholds {
             waiting: config.attention.waiting_after,
             hanging: config.attention.hanging_after,
             attempts: config.attention.attempts,

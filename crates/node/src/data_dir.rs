@@ -421,7 +421,7 @@ impl DataDir {
     }
 }
 
-/// Raises the format of a data directory, so that the releases which cannot read its content refuse it.
+/// Raises the format of a data directory, so that the releases which cannot read its content reject it.
 #[derive(Clone)]
 pub(crate) struct FormatRaiser {
     file: DurableFile,

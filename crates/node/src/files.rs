@@ -25,18 +25,18 @@ const CLOSED_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Where a node keeps its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DataPlace {
+pub enum DataLocation {
     /// In the configured directory.
     Configured,
     /// In a temporary directory, never synced and deleted at the end.
     Ephemeral,
 }
 
-impl DataPlace {
+impl DataLocation {
     /// Opens and locks the data directory. Waits while the disk is full.
     ///
     /// # Errors
-    /// The directory is in use, or is refused.
+    /// The directory is in use, or is rejected.
     pub async fn open(self, config: &Config, machine: &Machine) -> anyhow::Result<DataDir> {
         let fresh = Fresh {
             rejoin: config.node.rejoin,

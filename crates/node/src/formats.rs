@@ -4,7 +4,7 @@ use longhaul_backup::manifest::{OLDEST_ROWS_FORMAT, ROWS_FORMAT};
 use longhaul_cluster::catalog::Command;
 use longhaul_types::FeatureLevel;
 
-/// The formats that a cluster writes from a feature level on. Releases without that level refuse them.
+/// The formats that a cluster writes from a feature level on. Releases without that level reject them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Formats {
     /// The lowest level that has them.

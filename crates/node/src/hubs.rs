@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Refusal, Reply};
+use longhaul_cluster::catalog::{Catalog, Command, HubSetting, HubSettings, Rejection, Reply};
 use longhaul_config::Retention;
 use longhaul_types::limits::HUBS_MAX;
 use longhaul_types::{HubId, HubName, RetentionAges, RetentionPolicy, RetentionRules};
@@ -320,8 +320,10 @@ impl HubRegistry {
     async fn decide(&self, name: &HubName, command: Command) -> Result<Reply, HubError> {
         let reply = self.decisions.decide(command).await;
         match reply.map_err(HubError::Unavailable)? {
-            Reply::Refused(Refusal::HubsFull { .. }) => Err(HubError::Full { name: name.clone() }),
-            Reply::Refused(refusal) => Err(HubError::Unavailable(refusal.to_string())),
+            Reply::Rejected(Rejection::HubsFull { .. }) => {
+                Err(HubError::Full { name: name.clone() })
+            }
+            Reply::Rejected(rejection) => Err(HubError::Unavailable(rejection.to_string())),
             reply => Ok(reply),
         }
     }

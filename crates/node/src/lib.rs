@@ -54,7 +54,7 @@ mod upgrade;
 pub use component_configs::{Components, RETRY_TIMEOUT};
 pub use disk::Disk;
 pub use error_text::error_text;
-pub use files::DataPlace;
+pub use files::DataLocation;
 pub use machine::Machine;
 pub use membership::Endpoints;
 pub use node::{Node, NodeSetup};

@@ -56,7 +56,7 @@ pub(crate) struct Member {
 /// Reads this node's identity, or forms a cluster with `spec` or joins one to get it. Waits for as long as that takes.
 ///
 /// # Errors
-/// The directory belongs to another cluster, or the cluster refuses this node.
+/// The directory belongs to another cluster, or the cluster rejects this node.
 pub(crate) async fn become_member(
     config: &Config,
     data: &mut DataDir,

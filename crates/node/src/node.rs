@@ -108,7 +108,7 @@ impl Node {
     /// replicas.
     ///
     /// # Errors
-    /// The cluster refuses this node, or the content of the directory cannot be recovered.
+    /// The cluster rejects this node, or the content of the directory cannot be recovered.
     #[inline(never)]
     pub fn start<'a>(
         setup: NodeSetup<'a>,
@@ -216,9 +216,9 @@ impl Node {
         }
         drop(knows_holds.await);
         let seal = KnownSeal::new(&partitions);
-        meta.refuse_by({
+        meta.reject_by({
             let seal = seal.clone();
-            move |command| seal.refusal(command)
+            move |command| seal.rejection(command)
         });
         let hubs = Arc::new(hubs);
         let listed = hubs.clone();
@@ -430,7 +430,7 @@ impl NodeSetup<'_> {
     }
 }
 
-/// Refuses a log that was rolled back. That has happened to all groups, even if only one of them has detected it, so none
+/// Rejects a log that was rolled back. That has happened to all groups, even if only one of them has detected it, so none
 /// of them may vote.
 fn check_log(wal: &Wal) -> anyhow::Result<()> {
     tracing::debug!(recovery = ?wal.recovery(), "write-ahead log opened");

@@ -18,7 +18,7 @@ pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The answer of one node.
-pub(crate) struct Answer {
+pub(crate) struct PeerStatus {
     pub(crate) name: Box<str>,
     /// The id of its cluster, if it belongs to one; or the reason why that is unknown.
     pub(crate) cluster: Result<Option<[u8; 16]>, String>,
@@ -58,13 +58,13 @@ impl OtherPeers {
     }
 
     /// Calls each of them once.
-    pub(crate) fn ask(&self) -> impl Future<Output = Vec<Answer>> + Send {
+    pub(crate) fn ask(&self) -> impl Future<Output = Vec<PeerStatus>> + Send {
         ask(&self.calls, &self.peers)
     }
 }
 
 /// Calls each of `peers` once.
-pub(crate) async fn ask(calls: &dyn FormationTransport, peers: &[Peer]) -> Vec<Answer> {
+pub(crate) async fn ask(calls: &dyn FormationTransport, peers: &[Peer]) -> Vec<PeerStatus> {
     let asked = peers.iter().map(|peer| async {
         let described = calls.describe(&peer.address);
         let cluster = match tokio::time::timeout(DESCRIBE_TIMEOUT, described).await {
@@ -78,7 +78,7 @@ pub(crate) async fn ask(calls: &dyn FormationTransport, peers: &[Peer]) -> Vec<A
             Ok(Err(failure)) => Err(failure.to_string()),
             Err(_) => Err("no answer in time".to_owned()),
         };
-        Answer {
+        PeerStatus {
             name: peer.name.clone(),
             cluster,
         }

@@ -8,7 +8,7 @@
 //! first_start   whether the node serves its data, or joins another one that has restored the same backup
 //! ```
 //!
-//! The new cluster has its own id and secrets, so that it refuses completion tokens and other nodes of the original
+//! The new cluster has its own id and secrets, so that it rejects completion tokens and other nodes of the original
 //! cluster, although it accepts that cluster's access tokens. The Raft group of each partition starts with the restored state and this node as its only voter. Other
 //! nodes join the running cluster later and get replicas as usual. The ids of task hubs are those of the backup, and so is
 //! the number of partitions unless another one is asked for. The new cluster does not know what the original cluster did after
@@ -364,7 +364,7 @@ fn spare_name(id: u32, hubs: &manifest::Hubs) -> anyhow::Result<HubName> {
 
 async fn decide(meta: &Meta, command: Command) -> anyhow::Result<Reply> {
     match meta.propose(command).await? {
-        Reply::Refused(refusal) => Err(refusal.into()),
+        Reply::Rejected(rejection) => Err(rejection.into()),
         reply => Ok(reply),
     }
 }

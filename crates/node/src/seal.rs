@@ -44,7 +44,7 @@ impl KnownSeal {
 
     /// Returns why the catalog may not be changed in this way: the new site would lack the change. Nodes, placement and
     /// sessions belong to this site alone.
-    pub(crate) fn refusal(&self, command: &Command) -> Option<&'static str> {
+    pub(crate) fn rejection(&self, command: &Command) -> Option<&'static str> {
         let is_carried_over = match command {
             Command::Revoke(revoke) => !matches!(revoke.kind, RevokeKind::SignOut(_)),
             Command::CreateHub(_)

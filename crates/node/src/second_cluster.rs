@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::findings::{FindingKind, finding};
-use crate::other_peers::{self, Answer};
+use crate::other_peers::{self, PeerStatus};
 
 /// Time between two calls to a listed node that has never joined.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ impl SecondCluster {
     }
 }
 
-fn judge(ours: [u8; 16], answer: &Answer) -> Option<Finding> {
+fn judge(ours: [u8; 16], answer: &PeerStatus) -> Option<Finding> {
     let theirs = answer.cluster.clone().ok()?.filter(|it| *it != ours)?;
     let what = phrase!(
         "the peer {name} runs, but belongs to another cluster, {id}",

@@ -90,7 +90,7 @@ pub fn run<'a>(
             };
             match promotion::decide(&mut follower, request.is_forced, machine).await {
                 Ok(decided) => break decided,
-                Err(refusal) => control.refuse(&request, format!("{refusal:#}"))?,
+                Err(rejection) => control.reject(&request, format!("{rejection:#}"))?,
             }
         };
         let predecessor = follower

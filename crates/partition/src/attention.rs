@@ -3,7 +3,7 @@
 //! ```text
 //!   turn committed ─► marked, if it shows a setback ─► history examined ─► signs ─┐
 //!   status changed ───────────────────────────────────────────────────────► signs ─┼─► flag of an instance ─► survey
-//!   dispatcher: held and refused items, long leases, classes without a worker ─────┘
+//!   dispatcher: held and rejected items, long leases, classes without a worker ─────┘
 //! ```
 //!
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_dispatch::{Class, Patience, StuckWork, WorkKind};
+use longhaul_dispatch::{Class, StuckWork, Thresholds, WorkKind};
 use longhaul_engine::attention::{Flag, Selector, Summary};
 use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_limiter::HubQueues;
@@ -195,7 +195,7 @@ impl Shared {
         let stuck = StuckWork::find(
             &leader.dispatcher,
             now,
-            Patience {
+            Thresholds {
                 waiting,
                 ..patience
             },

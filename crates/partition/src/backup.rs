@@ -15,7 +15,7 @@ use crate::errors::ReadError;
 use crate::partition::Partition;
 
 /// Pauses the outbox, and counts its deliveries in progress.
-pub(crate) struct Shipping {
+pub(crate) struct OutboxPause {
     held_until: watch::Sender<Option<Instant>>,
     /// Number of deliveries in progress. A delivery is counted before it reads `held_until`. So a backup that first
     /// sets `held_until` and then reads this number misses no delivery.
@@ -23,9 +23,9 @@ pub(crate) struct Shipping {
 }
 
 /// Counts a delivery as in progress until it is dropped: from before it is sent until its outcome is known.
-pub(crate) struct UnderWay<'a>(&'a Shipping);
+pub(crate) struct UnderWay<'a>(&'a OutboxPause);
 
-impl Shipping {
+impl OutboxPause {
     pub(crate) fn new() -> Self {
         Self {
             held_until: watch::Sender::new(None),
@@ -101,14 +101,17 @@ impl Partition {
 
     /// Pauses the outbox until this time, which replaces the time of an earlier call. A replica that does not lead
     /// remembers the pause, too, so that it outlasts a change of leaders.
-    pub fn hold_shipping(&self, until: Instant) {
-        self.shared.shipping.held_until.send_replace(Some(until));
+    pub fn pause_outbox(&self, until: Instant) {
+        self.shared
+            .outbox_pause
+            .held_until
+            .send_replace(Some(until));
     }
 
     /// Returns the number of deliveries to other partitions that have begun and not ended.
     #[must_use]
-    pub fn shipping(&self) -> usize {
-        self.shared.shipping.under_way.load(Ordering::SeqCst)
+    pub fn deliveries_in_progress(&self) -> usize {
+        self.shared.outbox_pause.under_way.load(Ordering::SeqCst)
     }
 
     /// Returns a view of the partition's rows that includes everything acknowledged before the call. It may also
@@ -142,14 +145,14 @@ mod tests {
     use crate::Config;
     use crate::testing::Node;
 
-    fn hold(shipping: &Shipping, time: Duration) {
-        shipping
+    fn hold(outbox_pause: &OutboxPause, time: Duration) {
+        outbox_pause
             .held_until
             .send_replace(Some(Instant::now() + time));
     }
 
-    fn under_way(shipping: &Shipping) -> usize {
-        shipping.under_way.load(Ordering::SeqCst)
+    fn under_way(outbox_pause: &OutboxPause) -> usize {
+        outbox_pause.under_way.load(Ordering::SeqCst)
     }
 
     #[tokio::test(start_paused = true)]
@@ -165,31 +168,34 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn nothing_begins_while_it_is_held() {
-        let shipping = Shipping::new();
-        let first = shipping.begin().now_or_never().expect("nothing holds it");
-        assert_eq!(under_way(&shipping), 1);
-        hold(&shipping, Duration::from_secs(5));
+        let outbox_pause = OutboxPause::new();
+        let first = outbox_pause
+            .begin()
+            .now_or_never()
+            .expect("nothing holds it");
+        assert_eq!(under_way(&outbox_pause), 1);
+        hold(&outbox_pause, Duration::from_secs(5));
         drop(first);
         let began = Instant::now();
-        let mut second = Box::pin(shipping.begin());
+        let mut second = Box::pin(outbox_pause.begin());
         assert!(second.as_mut().now_or_never().is_none());
-        assert_eq!(under_way(&shipping), 0);
+        assert_eq!(under_way(&outbox_pause), 0);
         let _second = second.await;
         assert!(began.elapsed() >= Duration::from_secs(5));
-        assert_eq!(under_way(&shipping), 1);
+        assert_eq!(under_way(&outbox_pause), 1);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_hold_is_prolonged_and_ended() {
-        let shipping = Shipping::new();
-        hold(&shipping, Duration::from_secs(1));
+        let outbox_pause = OutboxPause::new();
+        hold(&outbox_pause, Duration::from_secs(1));
         let began = Instant::now();
-        let mut held = Box::pin(shipping.begin());
+        let mut held = Box::pin(outbox_pause.begin());
         assert!(held.as_mut().now_or_never().is_none());
-        hold(&shipping, Duration::from_secs(60));
+        hold(&outbox_pause, Duration::from_secs(60));
         let soon = tokio::time::timeout(Duration::from_secs(2), held.as_mut()).await;
         assert!(soon.is_err());
-        hold(&shipping, Duration::ZERO);
+        hold(&outbox_pause, Duration::ZERO);
         held.await;
         assert!(began.elapsed() < Duration::from_secs(3));
     }

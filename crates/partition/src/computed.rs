@@ -22,7 +22,7 @@ use longhaul_types::{HubId, Timestamp};
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
-use crate::entities::Refused;
+use crate::entities::Rejected;
 use crate::errors::ProposeError;
 use crate::partition::{ActivityResult, Partition};
 
@@ -52,7 +52,7 @@ pub enum ComputedOutcome {
     /// No item is leased under its token and count.
     Unknown,
     /// It cannot be committed, for this reason. The item stays leased.
-    Refused(String),
+    Rejected(String),
 }
 
 /// The next work under a lease that a client has kept.
@@ -110,7 +110,7 @@ impl Partition {
                      allowed; keep large data elsewhere and pass a reference to it, or raise limits.payload, or \
                      the task hub's own limit with `longhaul hub set`"
                 );
-                return Ok(refuse(context, &reason, now.at));
+                return Ok(reject(context, &reason, now.at));
             }
             Ok(turn)
         };
@@ -127,7 +127,7 @@ impl Partition {
         answering: &Answering,
         reason: &str,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let compute = |context: &TurnContext, now: Now| Ok(refuse(context, reason, now.at));
+        let compute = |context: &TurnContext, now: Now| Ok(reject(context, reason, now.at));
         self.answer_turn(answering, compute).await
     }
 
@@ -149,7 +149,7 @@ impl Partition {
             Err(NoBeginning) => {
                 let why = "newHistory has no executionStarted event, but this turn is the first of its execution: store \
                            the events that came with the work item, too";
-                return Ok(ComputedOutcome::Refused(why.to_owned()));
+                return Ok(ComputedOutcome::Rejected(why.to_owned()));
             }
         };
         let turn = self.within_limits(&context, turn, now.at);
@@ -187,13 +187,13 @@ impl Partition {
             batch::from_computed(&context, batch, at, &mut || fresh_execution(&*randomness));
         let batch = match adopted {
             Ok(batch) => batch,
-            Err(too_many) => return Ok(ComputedOutcome::Refused(too_many.to_string())),
+            Err(too_many) => return Ok(ComputedOutcome::Rejected(too_many.to_string())),
         };
         let command = Command::CompleteBatch(Box::new(batch));
         self.commit_answer(answering, call, command, guard).await
     }
 
-    /// Refuses a completion of a batch as [`Partition::refuse_batch`] does. The lease ends even if the client wants to keep it,
+    /// Rejects a completion of a batch as [`Partition::reject_batch`] does. The lease ends even if the client wants to keep it,
     /// because the state in its memory is not the stored one.
     ///
     /// # Errors
@@ -212,13 +212,13 @@ impl Partition {
             Begun::Leased(call, context, guard) => (call, context, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        let batch = match self.refuse((&context, answering.lease), &failure)? {
-            Refused::Fails(batch) => CompleteBatch {
+        let batch = match self.reject((&context, answering.lease), &failure)? {
+            Rejected::Fails(batch) => CompleteBatch {
                 answer: answering.number(),
                 ..*batch
             },
-            Refused::IsHeld => return Ok(ComputedOutcome::Committed { call }),
-            Refused::IsSplit => {
+            Rejected::IsHeld => return Ok(ComputedOutcome::Committed { call }),
+            Rejected::IsSplit => {
                 drop(guard);
                 self.abandon(answering.lease, AbandonDelay::None);
                 return Ok(ComputedOutcome::Committed { call });
@@ -241,7 +241,7 @@ impl Partition {
         result: ActivityResult,
     ) -> Result<ComputedOutcome, ProposeError> {
         let Some(lease) = self.activity_lease(key, lease) else {
-            self.refuse_stale(key.hub, WorkKind::Activity).await?;
+            self.reject_stale(key.hub, WorkKind::Activity).await?;
             return match self.range().covers(key.hashed()) {
                 true => Ok(ComputedOutcome::Unknown),
                 false => Err(ProposeError::Moved),
@@ -250,7 +250,7 @@ impl Partition {
         let expected = lease.activity.task_id;
         if task_id != expected {
             let why = format!("its taskScheduledId is {expected}, not {task_id}");
-            return Ok(ComputedOutcome::Refused(why));
+            return Ok(ComputedOutcome::Rejected(why));
         }
         self.complete_activity(lease.by(worker), result).await?;
         Ok(ComputedOutcome::Committed { call: 0 })
@@ -407,7 +407,7 @@ impl Partition {
 }
 
 /// Creates the turn that fails an orchestration because its client's completion cannot be committed.
-fn refuse(context: &TurnContext, reason: &str, at: Timestamp) -> CompleteTurn {
+fn reject(context: &TurnContext, reason: &str, at: Timestamp) -> CompleteTurn {
     fail(context, "UnsupportedAction", reason, at)
 }
 

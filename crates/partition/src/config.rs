@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use longhaul_dispatch::{Patience, RedeliveryPolicy, WorkKind};
+use longhaul_dispatch::{RedeliveryPolicy, Thresholds, WorkKind};
 use longhaul_engine::FeatureLevel;
 use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
@@ -16,7 +16,7 @@ pub struct Config {
     pub entry_commands_max: usize,
     /// Size of an entry's commands at which no further command is added, in bytes.
     pub entry_bytes_max: usize,
-    /// Size of the commands that wait for an entry of one partition above which new work is refused, in bytes.
+    /// Size of the commands that wait for an entry of one partition above which new work is rejected, in bytes.
     pub queue_bytes_max: usize,
     /// Size of [`crate::Memory::commands`].
     pub node_commands_bytes_max: usize,
@@ -63,7 +63,7 @@ pub struct Config {
     pub history_events_max: u64,
     /// Maximum size of a history in bytes. An orchestration whose history would be larger fails.
     pub history_bytes_max: u64,
-    /// Maximum number of events or operations that wait for one instance. Those of clients are refused above it.
+    /// Maximum number of events or operations that wait for one instance. Those of clients are rejected above it.
     /// Messages between instances are always accepted, because they are committed together with the sender's turn, and
     /// would be lost otherwise.
     pub pending_events_max: usize,
@@ -78,7 +78,7 @@ pub struct Config {
     /// How long a parked work item waits before it is offered again.
     pub park_retry: Duration,
     /// From when on an instance needs attention.
-    pub patience: Patience,
+    pub patience: Thresholds,
     /// Whether task hubs have clocks of their own: see [`crate::TimeSkipping`]. Only for a single node with temporary data.
     pub skips_time: bool,
     /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one. A level below
@@ -143,7 +143,7 @@ impl Default for Config {
             losses_before_delay,
             park_after,
             park_retry,
-            patience: Patience::default(),
+            patience: Thresholds::default(),
             skips_time: false,
             level: FeatureLevel::CURRENT,
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use longhaul_dispatch::{
-    Claimable, Dispatcher, ReadyCounts, Reminder, Tenure, Tokens, WeakWorkerStreams,
+    Claimable, Dispatcher, LeaderTerm, ReadyCounts, Reminder, Tokens, WeakWorkerStreams,
 };
 use longhaul_engine::{Command, FeatureLevel, Now, Reply, TableFault, Tables};
 use longhaul_replication::Leadership;
@@ -14,7 +14,7 @@ use longhaul_types::{HashRange, NodeId, PartitionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::backup::Shipping;
+use crate::backup::OutboxPause;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::code_mismatches::CodeMismatches;
@@ -67,7 +67,7 @@ pub(crate) struct Shared {
     pub(crate) map: KnownMap,
     /// The hashes that the tables own, as of the last applied entry.
     pub(crate) range: RwLock<HashRange>,
-    /// The store of the tables. Without one, snapshots and splits are refused.
+    /// The store of the tables. Without one, snapshots and splits are rejected.
     pub(crate) store: Option<Arc<dyn Store>>,
     pub(crate) splitting: Splitting,
     /// Notified when the leader's state was replaced within its term.
@@ -126,7 +126,7 @@ pub(crate) struct Shared {
     /// Notified when changed records have been written to storage.
     pub(crate) written: Notify,
     /// Pauses the outbox during backups.
-    pub(crate) shipping: Shipping,
+    pub(crate) outbox_pause: OutboxPause,
     /// Calls of clients that their gRPC libraries may repeat.
     pub(crate) calls: Calls,
 }
@@ -157,7 +157,7 @@ impl Shared {
             .map(|it| it.backlogs().clone())
             .unwrap_or_default();
         let now = self.now();
-        let tenure = Tenure {
+        let leader_term = LeaderTerm {
             number: fresh_number(&*self.randomness),
             began_at: now.at,
             inherited_clock: state.clock,
@@ -167,7 +167,8 @@ impl Shared {
             led: backlogs.lead(state.range()),
             ready: self.ready.clone(),
         };
-        let dispatcher = Dispatcher::new(tenure, self.tokens.clone(), self.config.redelivery());
+        let dispatcher =
+            Dispatcher::new(leader_term, self.tokens.clone(), self.config.redelivery());
         let leader = Leader::new(
             term,
             dispatcher,
@@ -249,7 +250,7 @@ impl Shared {
             }
         }
         for turn in notifications.turns {
-            // The queue refuses this command only if the partition is stopping. Then the next leader ends the turn.
+            // The queue rejects this command only if the partition is stopping. Then the next leader ends the turn.
             let _ = self.queue.push(Command::CompleteTurn(Box::new(turn)), None);
         }
         if notifications.timers {

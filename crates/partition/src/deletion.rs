@@ -9,7 +9,7 @@ use futures::FutureExt;
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::{EndedFilter, TimePosition};
 use longhaul_engine::{Command, InstanceKey, Reply};
-use longhaul_replication::{MachineFault, Relief};
+use longhaul_replication::{ForcedCheckpoint, MachineFault};
 use longhaul_types::HubId;
 
 use crate::core::Shared;
@@ -143,7 +143,7 @@ pub fn purge_targets(command: &mut Command) -> Option<&mut Vec<PurgeTarget>> {
 }
 
 /// Returns a future that loads the records that these commands delete, unless they are already in memory.
-pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<Relief> {
+pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<ForcedCheckpoint> {
     let (mut removed, mut purged) = (Vec::new(), Vec::new());
     for command in commands {
         add_deleted_keys(command, &mut removed, &mut purged);

@@ -1,7 +1,7 @@
 //! Checks a turn that ends its execution against the history, to find out whether the code ended during its replay.
 
 use longhaul_engine::code_mismatch::CodeMismatch;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 
 use crate::errors::ProposeError;
 use crate::leases::TurnLease;
@@ -13,8 +13,8 @@ impl Partition {
     pub(crate) fn check_ending(
         &self,
         lease: &TurnLease,
-        mut answer: Answer,
-    ) -> Result<Option<Answer>, ProposeError> {
+        mut answer: TurnResponse,
+    ) -> Result<Option<TurnResponse>, ProposeError> {
         let (context, hub) = (&lease.context, lease.context.key.hub);
         let needs_history = answer.fails_with_actions()
             || (CodeMismatch::may_be_in_replay(&answer) && self.holds_mismatches(hub));

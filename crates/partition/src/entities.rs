@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind, wakes_schedule};
 use longhaul_engine::batch::{
-    BatchAnswer, BatchContext, Verdict, decide, give_up, unexplained_failure,
+    BatchContext, BatchDecision, BatchResponse, decide, give_up, unexplained_failure,
 };
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteBatch;
-use longhaul_engine::turn::{Action, Answer};
+use longhaul_engine::turn::{Action, TurnResponse};
 use longhaul_engine::{Command, InstanceKey};
 use longhaul_types::InstanceId;
 
@@ -18,7 +18,7 @@ use crate::leases::BatchLease;
 use crate::partition::Partition;
 
 /// The fate of a batch whose outcome cannot be committed.
-pub(crate) enum Refused {
+pub(crate) enum Rejected {
     /// Its only operation fails with this command.
     Fails(Box<CompleteBatch>),
     /// Its only operation is a signal, which is held now.
@@ -50,7 +50,7 @@ impl Partition {
     pub async fn complete_batch(
         &self,
         lease: BatchLease,
-        answer: BatchAnswer,
+        answer: BatchResponse,
     ) -> Result<(), ProposeError> {
         let mismatch = CodeMismatch::of_batch(&lease.context, &answer);
         let would_stop_schedule = mismatch.is_some() && wakes_schedule(&lease.context);
@@ -66,9 +66,9 @@ impl Partition {
             fresh_execution(&*randomness)
         });
         let batch = match verdict {
-            Verdict::Commit(batch) => batch,
-            Verdict::Again => return self.give_back(lease, AbandonDelay::None),
-            Verdict::Later(failure) => {
+            BatchDecision::Commit(batch) => batch,
+            BatchDecision::Again => return self.give_back(lease, AbandonDelay::None),
+            BatchDecision::Later(failure) => {
                 if !self.is_hopeless(&lease.context.key) {
                     return self.give_back(lease, AbandonDelay::Backoff);
                 }
@@ -82,30 +82,30 @@ impl Partition {
         self.commit_batch(lease, batch).await
     }
 
-    /// Refuses a worker's completion whose content cannot be committed. A single call fails with these encoded
+    /// Rejects a worker's completion whose content cannot be committed. A single call fails with these encoded
     /// `TaskFailureDetails`, and a single signal is held. Several operations are offered again one by one, because the completion does not show
     /// which of them is at fault.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the worker may send the same completion again.
-    pub async fn refuse_batch(
+    pub async fn reject_batch(
         &self,
         lease: BatchLease,
         failure: Bytes,
     ) -> Result<(), ProposeError> {
-        match self.refuse((&lease.context, lease.id), &failure)? {
-            Refused::Fails(batch) => self.commit_batch(lease, batch).await,
-            Refused::IsHeld => Ok(()),
-            Refused::IsSplit => self.give_back(lease, AbandonDelay::None),
+        match self.reject((&lease.context, lease.id), &failure)? {
+            Rejected::Fails(batch) => self.commit_batch(lease, batch).await,
+            Rejected::IsHeld => Ok(()),
+            Rejected::IsSplit => self.give_back(lease, AbandonDelay::None),
         }
     }
 
-    /// Decides what becomes of a refused batch. In any case, the next operations are handed out singly.
-    pub(crate) fn refuse(
+    /// Decides what becomes of a rejected batch. In any case, the next operations are handed out singly.
+    pub(crate) fn reject(
         &self,
         (context, lease): (&BatchContext, LeaseId),
         failure: &[u8],
-    ) -> Result<Refused, ProposeError> {
+    ) -> Result<Rejected, ProposeError> {
         let operations = context.operations.len();
         self.shared.with_leader(|leader, _, _| {
             leader
@@ -115,12 +115,12 @@ impl Partition {
             Ok(())
         });
         Ok(if operations > 1 {
-            Refused::IsSplit
+            Rejected::IsSplit
         } else if self.hold_signal((context, lease), failure)? {
-            Refused::IsHeld
+            Rejected::IsHeld
         } else {
             let at = self.shared.now().real();
-            Refused::Fails(Box::new(give_up(context, failure, at)))
+            Rejected::Fails(Box::new(give_up(context, failure, at)))
         })
     }
 
@@ -153,7 +153,7 @@ impl Partition {
 }
 
 /// Logs the signals of a turn whose target is no valid id of an entity. They are dropped, and no entity can keep that.
-pub(crate) fn warn_of_invalid_targets(sender: &InstanceKey, answer: &Answer) {
+pub(crate) fn warn_of_invalid_targets(sender: &InstanceKey, answer: &TurnResponse) {
     let mut invalid = answer.actions.iter().filter_map(|it| match &it.action {
         Action::EntityOperation(signal) if !signal.call => Some((
             &signal.operation,

@@ -1,4 +1,4 @@
-//! Errors of calls to a partition. Refusals are [`longhaul_engine::Reply`] values, not errors.
+//! Errors of calls to a partition. Rejections are [`longhaul_engine::Reply`] values, not errors.
 
 use longhaul_engine::TableFault;
 use longhaul_types::NodeId;

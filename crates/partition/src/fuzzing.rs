@@ -2,7 +2,7 @@
 
 use longhaul_dispatch::{LeaseId, PartialTooLarge, Parts, Tokens, WorkKind};
 use longhaul_engine::InstanceKey;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_types::{HubId, PartitionCount, PartitionId};
 
 /// Creates and checks the completion tokens of one cluster.
@@ -43,20 +43,25 @@ impl CompletionTokens {
 
 /// The parts of one completion, as they arrive.
 #[derive(Debug, Default)]
-pub struct PartialCompletion(Parts<Answer>);
+pub struct PartialCompletion(Parts<TurnResponse>);
 
 impl PartialCompletion {
     /// Adds a part that was `bytes` long on the wire. Index 0 removes all other parts first.
     ///
     /// # Errors
     /// [`PartialTooLarge`]: all parts so far are dropped.
-    pub fn put(&mut self, index: i32, part: Answer, bytes: usize) -> Result<(), PartialTooLarge> {
+    pub fn put(
+        &mut self,
+        index: i32,
+        part: TurnResponse,
+        bytes: usize,
+    ) -> Result<(), PartialTooLarge> {
         self.0.put(index, part, bytes)
     }
 
     /// Merges all parts into one answer. Returns `None` if there are no parts.
     #[must_use]
-    pub fn whole(&self) -> Option<Answer> {
+    pub fn whole(&self) -> Option<TurnResponse> {
         self.0.whole()
     }
 }

@@ -76,7 +76,7 @@ impl Jobs {
         }
     }
 
-    /// Refuses new commands, waits for those in progress, and stops the replica.
+    /// Rejects new commands, waits for those in progress, and stops the replica.
     pub(crate) async fn stop(self, partition: &Partition, last: LastCheckpoint) {
         let Partition { shared, group } = partition;
         shared.queue.close();

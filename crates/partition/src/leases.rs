@@ -5,7 +5,7 @@ use std::sync::Arc;
 use longhaul_dispatch::{ActivityOut, HistoryFetch, LeaseId};
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::dispatch::TurnContext;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 
 use crate::completion_guard::CompletionGuard;
 
@@ -15,7 +15,7 @@ pub struct TurnLease {
     /// The turn that was leased.
     pub(crate) context: Arc<TurnContext>,
     /// The earlier parts of this completion, merged into one.
-    pub earlier: Option<Answer>,
+    pub earlier: Option<TurnResponse>,
     pub(crate) history: HistoryFetch,
     pub(crate) id: LeaseId,
     pub(crate) guard: CompletionGuard,

@@ -12,8 +12,8 @@ use longhaul_engine::command::Batch;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::{Command, Reply, Tables, apply};
 use longhaul_replication::{
-    Applied, Checkpoint, GroupLog, Machine, MachineFault, Position, Relief, Snapshot, StagedState,
-    Staging,
+    Applied, Checkpoint, ForcedCheckpoint, GroupLog, Machine, MachineFault, Position, Snapshot,
+    StagedState, Staging,
 };
 use longhaul_storage::records::decode_batch;
 use longhaul_types::{PartitionId, Timestamp};
@@ -30,7 +30,7 @@ pub(crate) struct PartitionMachine {
     /// The next entry, if [`Machine::prefetch`] has decoded it.
     decoded: Option<Batch>,
     /// The part of the last entry that is still to be applied.
-    rest: Option<Relief>,
+    rest: Option<ForcedCheckpoint>,
     metrics: ApplyMetrics,
     /// The value of [`Core::unwritten_bytes`] after the last entry.
     unwritten: u64,
@@ -112,7 +112,7 @@ impl Machine for PartitionMachine {
         longhaul_storage::records::has_large_commands
     }
 
-    fn relief(&mut self) -> Option<Relief> {
+    fn relief(&mut self) -> Option<ForcedCheckpoint> {
         let max = self.shared.unwritten_bytes_max.load(Ordering::Relaxed);
         if self.unwritten <= max {
             return None;
@@ -122,7 +122,7 @@ impl Machine for PartitionMachine {
         (self.unwritten > max).then(|| relief::run(self.shared.clone(), self.log.clone()).boxed())
     }
 
-    fn prefetch(&mut self, commands: &Bytes) -> Result<Option<Relief>, MachineFault> {
+    fn prefetch(&mut self, commands: &Bytes) -> Result<Option<ForcedCheckpoint>, MachineFault> {
         let batch = decode_batch(commands.clone()).map_err(MachineFault::new)?;
         let batch = self.decoded.insert(batch);
         Ok(deletion::prefetch(&self.shared, &batch.commands))
@@ -167,7 +167,7 @@ impl Machine for PartitionMachine {
                 let target = CommandTarget::of(&command)
                     .before(tables)
                     .map_err(MachineFault::new)?;
-                let refusal = tables.partition().seal.refusal(&command);
+                let rejection = tables.partition().seal.rejection(&command);
                 is_unsealed |= is_unsealing(&command);
                 let outcome = apply(tables, batch.now, command).map_err(MachineFault::new)?;
                 digest
@@ -189,7 +189,7 @@ impl Machine for PartitionMachine {
                         .map_err(MachineFault::new)?;
                 }
                 if let Some(Some(caller)) = callers.next() {
-                    let answer = match (refusal, outcome.reply) {
+                    let answer = match (rejection, outcome.reply) {
                         (Some(reason), _) => Err(ProposeError::NotApplied(reason)),
                         (None, Reply::Moved) => Err(ProposeError::Moved),
                         (None, reply) => Ok(reply),
@@ -229,7 +229,7 @@ impl Machine for PartitionMachine {
         Ok(())
     }
 
-    fn rest_of_entry(&mut self) -> Option<Relief> {
+    fn rest_of_entry(&mut self) -> Option<ForcedCheckpoint> {
         self.rest.take()
     }
 

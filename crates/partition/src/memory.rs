@@ -1,11 +1,11 @@
 //! Counts the memory that grows with the load, for all partitions of a node together.
 //!
-//! | budget | counts | refuses when it is full |
+//! | budget | counts | rejects when it is full |
 //! |---|---|---|
 //! | commands | each command from its arrival until its log entry has an outcome, also if its caller has gone | starts, events, signals |
 //! | waiting | the work that leaders have in memory: their windows, and all that cannot wait on disk | calls that create an instance or entity; completions that add ever more classes; claims of streams that have many items |
 //!
-//! Everything else is counted but never refused, so that a full node can drain.
+//! Everything else is counted but never rejected, so that a full node can drain.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::config::Config;
 use crate::errors::ProposeError;
 
-const REFUSED: &str = "longhaul_memory_refused_total";
+const REJECTED: &str = "longhaul_memory_refused_total";
 
 /// The budgets of a node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -95,7 +95,7 @@ impl Budget {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Returns whether at most a tenth is free. Claims wait from then on, so that leases alone cause no refusal of a start.
+    /// Returns whether at most a tenth is free. Claims wait from then on, so that leases alone cause no rejection of a start.
     pub(crate) fn is_nearly_full(&self) -> bool {
         self.free() <= self.bytes_max() / 10
     }
@@ -149,9 +149,9 @@ impl Drop for Share {
 }
 
 impl FullBudget {
-    /// Counts a refused call, and returns its error.
-    pub(crate) fn refuse(self) -> ProposeError {
-        metrics::counter!(REFUSED).increment(1);
+    /// Counts a rejected call, and returns its error.
+    pub(crate) fn reject(self) -> ProposeError {
+        metrics::counter!(REJECTED).increment(1);
         ProposeError::MemoryFull(self)
     }
 }

@@ -67,7 +67,7 @@ async fn deliver(
         // If these are all messages in the outbox, any further one is newer than this time.
         let later = (count < limits::DELIVERY_MESSAGES_MAX && part.source == source)
             .then(|| shared.now().at);
-        let _under_way = shared.shipping.begin().await;
+        let _under_way = shared.outbox_pause.begin().await;
         match shared.outbox_transport.deliver(delivery).await {
             Ok(through) if through + 1 >= first => {
                 (received, since) = (Some(part.delivered(through)), later);
@@ -98,7 +98,7 @@ async fn follow_splits(shared: &Shared) -> bool {
         return false;
     }
     let (caller, outcome) = oneshot::channel();
-    // If the queue refuses the command, it drops the caller.
+    // If the queue rejects the command, it drops the caller.
     drop(shared.queue.push(Command::Route(map), Some(caller)));
     matches!(outcome.await, Ok(Ok(Reply::Done)))
 }
@@ -123,7 +123,7 @@ async fn acknowledge(shared: &Shared) -> bool {
         return true;
     };
     let (caller, outcome) = oneshot::channel();
-    // If the queue refuses the command, it drops the caller. That looks like any other lost outcome.
+    // If the queue rejects the command, it drops the caller. That looks like any other lost outcome.
     drop(
         shared
             .queue
@@ -181,7 +181,7 @@ pub(crate) fn received(reply: &Reply) -> u64 {
         | Reply::NotFailed(_)
         | Reply::NotRewound(_)
         | Reply::NotRaised(_)
-        | Reply::Refused
+        | Reply::Rejected
         | Reply::Moved
         | Reply::Purged { .. } => unreachable!("the reply to a delivery is `Received`"),
     }

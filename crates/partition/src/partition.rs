@@ -16,7 +16,7 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
-use longhaul_engine::turn::{Answer, decide, fail};
+use longhaul_engine::turn::{TurnResponse, decide, fail};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, TableFault, Tables};
 use longhaul_replication::Group;
 use longhaul_types::{ExecutionId, HubId, PartitionId, Timestamp};
@@ -141,12 +141,12 @@ impl Partition {
         known.unwrap_or(false)
     }
 
-    /// Refuses a completion whose lease is not known here. If this replica leads, the lease has ended, and the
+    /// Rejects a completion whose lease is not known here. If this replica leads, the lease has ended, and the
     /// completion is counted as stale.
     ///
     /// # Errors
     /// As [`Partition::confirm`].
-    pub async fn refuse_stale(&self, hub: HubId, kind: WorkKind) -> Result<(), ProposeError> {
+    pub async fn reject_stale(&self, hub: HubId, kind: WorkKind) -> Result<(), ProposeError> {
         self.confirm().await?;
         self.count_stale(hub, kind);
         Ok(())
@@ -194,7 +194,7 @@ impl Partition {
         ProposeError::MemoryFull(full)
     }
 
-    /// Ends the lease of an item whose completion was refused. The item is offered again after a backoff.
+    /// Ends the lease of an item whose completion was rejected. The item is offered again after a backoff.
     fn take_back(&self, guard: CompletionGuard) {
         let lease = guard.lease();
         drop(guard);
@@ -394,7 +394,7 @@ impl Partition {
         &self,
         id: LeaseId,
         index: i32,
-        part: Answer,
+        part: TurnResponse,
         bytes: usize,
     ) -> Result<(), PartialTooLarge> {
         let buffered = self.shared.with_leader(|leader, _, _| {
@@ -411,7 +411,7 @@ impl Partition {
     pub async fn complete_turn(
         &self,
         lease: TurnLease,
-        answer: Answer,
+        answer: TurnResponse,
     ) -> Result<bool, ProposeError> {
         if lease.history.explains(&answer) {
             tracing::info!(

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-use crate::backup::Shipping;
+use crate::backup::OutboxPause;
 use crate::calls::Calls;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::code_mismatches::CodeMismatches;
@@ -61,7 +61,7 @@ pub struct ReplicaSetup {
     pub tables: PartitionTables,
     /// Its part of the node's log; empty in the same case.
     pub log: GroupLog,
-    /// The store of the tables, which takes snapshots of other replicas. Without a store, snapshots and splits are refused.
+    /// The store of the tables, which takes snapshots of other replicas. Without a store, snapshots and splits are rejected.
     pub store: Option<Arc<dyn Store>>,
     /// Delivers messages to the leaders of other partitions.
     pub outbox_transport: Arc<dyn OutboxTransport>,
@@ -201,7 +201,10 @@ impl Partitions {
         directory.update_worker_streams();
         let map = partition.shared.core.lock().tables.partition().map.clone();
         if let Some(parent) = map.parent(id).and_then(|parent| self.hosted(parent)) {
-            partition.shared.shipping.hold_like(&parent.shared.shipping);
+            partition
+                .shared
+                .outbox_pause
+                .hold_like(&parent.shared.outbox_pause);
         }
         self.learn(&map);
         Ok(partition)
@@ -373,7 +376,7 @@ impl Partitions {
         &self.0.setup.token_key
     }
 
-    /// Refuses new commands, waits for those in progress, writes last checkpoints and stops every replica.
+    /// Rejects new commands, waits for those in progress, writes last checkpoints and stops every replica.
     pub async fn stop(&self) {
         let _one_at_a_time = self.0.changing.lock().await;
         let all = std::mem::take(&mut *self.0.hosted.write());
@@ -472,7 +475,7 @@ impl Directory {
             checkpoint_wanted: Notify::new(),
             written: Notify::new(),
             uncollected: Mutex::default(),
-            shipping: Shipping::new(),
+            outbox_pause: OutboxPause::new(),
             calls: Calls::default(),
         })
     }

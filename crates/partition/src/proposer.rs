@@ -32,7 +32,7 @@ use tokio::time::{Instant, sleep_until};
 use self::inbox_limit::InboxLimit;
 use self::pace::{Load, Pace};
 pub(crate) use self::queue::Queue;
-use self::queue::refuse;
+use self::queue::reject;
 use crate::core::{Caller, Core, Shared};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
@@ -124,7 +124,7 @@ impl Proposer {
         }
         let shared = self.shared.clone();
         let (config, mut taken) = (&shared.config, std::mem::take(&mut self.taken));
-        let (mut refused, mut notifications) = (Vec::new(), Notifications::default());
+        let (mut rejected, mut notifications) = (Vec::new(), Notifications::default());
         let mut core = shared.core.lock();
         let commands_max = self.commands_max(&core.tables);
         let room = commands_max.saturating_sub(self.open.commands.len());
@@ -135,7 +135,7 @@ impl Proposer {
         for (command, caller) in taken.drain(..) {
             match self.check(&mut core, &command) {
                 Ok(is_early) => self.add(command, caller, is_early, now),
-                Err(error) => refused.push((caller, error)),
+                Err(error) => rejected.push((caller, error)),
             }
         }
         if let Core {
@@ -158,8 +158,8 @@ impl Proposer {
         if !shared.queue.is_empty() {
             shared.queue.grown.notify_one();
         }
-        for (caller, error) in refused {
-            refuse(caller, error);
+        for (caller, error) in rejected {
+            reject(caller, error);
         }
     }
 
@@ -179,7 +179,7 @@ impl Proposer {
         let Some(leader) = leader else {
             return Err(self.not_leader());
         };
-        if let Some(reason) = tables.partition().seal.refusal(command) {
+        if let Some(reason) = tables.partition().seal.rejection(command) {
             return Err(ProposeError::NotApplied(reason));
         }
         let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
@@ -246,7 +246,7 @@ impl Proposer {
         Some(held_until.map_or(next, |until| until.max(next)))
     }
 
-    /// Proposes the open entry. Returns its outcome with its number, unless it is refused at once.
+    /// Proposes the open entry. Returns its outcome with its number, unless it is rejected at once.
     fn propose(
         &mut self,
         now: Instant,
@@ -261,7 +261,7 @@ impl Proposer {
             drop(core);
             self.shared.queue.release(entry.bytes);
             for caller in entry.callers {
-                refuse(caller, self.not_leader());
+                reject(caller, self.not_leader());
             }
             return None;
         };
@@ -323,7 +323,7 @@ impl Proposer {
             }
         };
         for caller in callers.into_iter().flatten() {
-            refuse(caller, error.clone());
+            reject(caller, error.clone());
         }
     }
 }

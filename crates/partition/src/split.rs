@@ -16,7 +16,9 @@ use futures::FutureExt;
 use longhaul_engine::command::Batch;
 use longhaul_engine::tables::PartitionState;
 use longhaul_engine::{Command, Now, TableFault, split};
-use longhaul_replication::{Applied, GroupLog, MachineFault, Position, Relief, initial_state};
+use longhaul_replication::{
+    Applied, ForcedCheckpoint, GroupLog, MachineFault, Position, initial_state,
+};
 use longhaul_storage::records::{PartitionRow, encode_batch};
 use longhaul_storage::{Division, Store, keys};
 use longhaul_types::{HashRange, NodeId, PartitionMap};
@@ -249,7 +251,7 @@ pub(crate) fn apply(
     position: Position,
     map: &PartitionMap,
     voters: &[NodeId],
-) -> Result<Option<Relief>, MachineFault> {
+) -> Result<Option<ForcedCheckpoint>, MachineFault> {
     let mut core = shared.core.lock();
     let halves = split::halves(&mut core.tables, map).map_err(MachineFault::new)?;
     let Some([parent, child]) = halves.filter(|_| !voters.is_empty()) else {

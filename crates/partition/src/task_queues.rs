@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use longhaul_dispatch::{Orphans, TaskQueueStats, TenantStats, UnreadTenants, report};
-use longhaul_limiter::{Account, Answer, HubQueues, QueueName, Report, SessionId, Tenant};
+use longhaul_limiter::{Account, HubQueues, QueueName, Report, ReportResponse, SessionId, Tenant};
 use longhaul_types::{HashRange, HubId, InstanceId};
 pub use longhaul_waiting::Definitions;
 use tokio::sync::watch;
@@ -30,7 +30,7 @@ use crate::partition::Partition;
 /// Calls the limiter of a task hub. A call returns `None` if it has failed.
 pub trait LimiterTransport: Send + Sync + 'static {
     /// As [`Partition::report_usage`].
-    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<Answer>>;
+    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<ReportResponse>>;
 
     /// As [`Partition::await_permits`].
     fn await_permits(&self, hub: HubId, session: SessionId) -> BoxFuture<'static, Option<()>>;

@@ -16,7 +16,7 @@ use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
 use longhaul_engine::outbox::Delivery;
 use longhaul_engine::{TableFault, Tables};
-use longhaul_limiter::{Answer, Report, SessionId};
+use longhaul_limiter::{Report, ReportResponse, SessionId};
 use longhaul_replication::GroupLog;
 use longhaul_storage::PartitionTables;
 use longhaul_types::{HubId, PartitionId, Timestamp};
@@ -83,7 +83,7 @@ impl LocalLimiter {
 }
 
 impl LimiterTransport for LocalLimiter {
-    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<Answer>> {
+    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<ReportResponse>> {
         let partition = self.partition();
         async move { partition?.report_usage(hub, report).await.ok() }.boxed()
     }

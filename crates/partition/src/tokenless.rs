@@ -1,6 +1,6 @@
 //! Completions of workers that echo no completion tokens: see [`longhaul_dispatch::Tokenless`].
 
-use longhaul_dispatch::{Attribution, Dispatcher, TokenlessAnswer};
+use longhaul_dispatch::{Attribution, Dispatcher, TokenlessResponse};
 use longhaul_engine::{InstanceKey, Tables};
 use longhaul_types::Timestamp;
 
@@ -14,7 +14,7 @@ impl Partition {
     pub fn turn_lease_of(
         &self,
         key: &InstanceKey,
-        answer: TokenlessAnswer,
+        answer: TokenlessResponse,
     ) -> Attribution<TurnLease> {
         let now = self.shared.now().at;
         let found = self.shared.with_leader(|leader, tables, _| {

@@ -20,7 +20,7 @@ pub(crate) fn export(rows: &dyn Rows) -> Result<Option<Snapshot>, TableFault> {
     }))
 }
 
-/// Returns where snapshots of other replicas are staged. Without a store they are refused.
+/// Returns where snapshots of other replicas are staged. Without a store they are rejected.
 pub(crate) fn staging(id: PartitionId, store: Option<Arc<dyn Store>>) -> Arc<dyn Staging> {
     match store {
         Some(store) => Arc::new(StoreStaging { id, store }),
@@ -88,7 +88,7 @@ impl Stage for StoreStage {
     }
 }
 
-/// Refuses all snapshots.
+/// Rejects all snapshots.
 struct NoStaging;
 
 impl Staging for NoStaging {

@@ -10,8 +10,8 @@ pub struct BackoffConfig {
     /// The longest wait after a failure. It is short because a node that comes back may lead partitions at once, and
     /// calls to them fail until it is reached.
     pub longest: Duration,
-    /// The wait after a refusal.
-    pub refused: Duration,
+    /// The wait after a rejection.
+    pub rejected: Duration,
 }
 
 impl Default for BackoffConfig {
@@ -19,7 +19,7 @@ impl Default for BackoffConfig {
         Self {
             first: Duration::from_millis(100),
             longest: Duration::from_millis(400),
-            refused: Duration::from_secs(5),
+            rejected: Duration::from_secs(5),
         }
     }
 }
@@ -57,10 +57,10 @@ impl Backoff {
         self.jittered(due)
     }
 
-    /// Returns the wait after a refusal. It is longer, because the reason for a refusal seldom goes away by itself.
-    pub(crate) fn refused(&mut self) -> Duration {
+    /// Returns the wait after a rejection. It is longer, because the reason for a rejection seldom goes away by itself.
+    pub(crate) fn rejected(&mut self) -> Duration {
         self.failures = self.failures.saturating_add(1);
-        self.jittered(self.config.refused)
+        self.jittered(self.config.rejected)
     }
 
     /// Returns how long a link must live to count as a success.
@@ -82,7 +82,7 @@ mod tests {
     const CONFIG: BackoffConfig = BackoffConfig {
         first: Duration::from_millis(100),
         longest: Duration::from_secs(1),
-        refused: Duration::from_secs(9),
+        rejected: Duration::from_secs(9),
     };
 
     #[test]
@@ -98,9 +98,9 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_has_a_wait_of_its_own() {
+    fn a_rejection_has_a_wait_of_its_own() {
         let mut backoff = Backoff::new(CONFIG, 1);
-        assert!(backoff.refused() >= CONFIG.refused / 2);
+        assert!(backoff.rejected() >= CONFIG.rejected / 2);
     }
 
     #[test]

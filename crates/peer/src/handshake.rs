@@ -9,9 +9,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::identity::{ClusterId, Identity, Versions};
 
-/// The reason why a node refuses a link.
+/// The reason why a node rejects a link.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum Rejection {
     /// The node belongs to this cluster, but does not speak the protocol of the previous release.
     #[error(
         "node {0} runs a release older than {previous}, or names one in node.compatible_with; first finish the upgrade to \
@@ -59,12 +59,12 @@ pub enum Refusal {
     /// The first frame was not a hello.
     #[error("its first frame was not a hello")]
     Speechless,
-    /// The other node refused the link, for this reason.
+    /// The other node rejected the link, for this reason.
     #[error("it refused: {0}")]
     Theirs(String),
 }
 
-impl Refusal {
+impl Rejection {
     /// Returns whether the two nodes have no protocol version in common. The other node gives its reason only as text, which
     /// begins with the same words in every release.
     #[must_use]
@@ -111,33 +111,36 @@ pub(crate) fn hello(me: &Identity, to: NodeId) -> proto::Frame {
 /// Returns the identity in a first frame, if its sender belongs to this cluster and wants to talk to this node.
 ///
 /// # Errors
-/// [`Refusal`].
-pub(crate) fn introduced(frame: Option<proto::Frame>, me: &Identity) -> Result<Identity, Refusal> {
+/// [`Rejection`].
+pub(crate) fn introduced(
+    frame: Option<proto::Frame>,
+    me: &Identity,
+) -> Result<Identity, Rejection> {
     let Some(proto::frame::Content::Hello(hello)) = frame.and_then(|frame| frame.content) else {
-        return Err(Refusal::Speechless);
+        return Err(Rejection::Speechless);
     };
     let speaks = Versions {
         oldest: hello.protocol_version,
         newest: hello.newest_version.max(hello.protocol_version),
     };
     if hello.cluster_id != me.cluster.0.as_slice() {
-        return Err(Refusal::Cluster);
+        return Err(Rejection::Cluster);
     }
     if hello.target_node_id != me.node.0 {
-        return Err(Refusal::Node {
+        return Err(Rejection::Node {
             theirs: NodeId(hello.target_node_id),
             expected: me.node,
         });
     }
     let node = NodeId(hello.node_id);
     if node == me.node {
-        return Err(Refusal::Claimed(node));
+        return Err(Rejection::Claimed(node));
     }
     if speaks.newest < me.speaks.oldest {
-        return Err(Refusal::Older(node));
+        return Err(Rejection::Older(node));
     }
     if me.speaks.common(speaks).is_none() {
-        return Err(Refusal::Version {
+        return Err(Rejection::Version {
             theirs: speaks,
             ours: me.speaks,
         });
@@ -186,16 +189,16 @@ impl Acquaintances {
         &mut self,
         them: &Identity,
         closing: &CancellationToken,
-    ) -> Result<CancellationToken, Refusal> {
+    ) -> Result<CancellationToken, Rejection> {
         if let Some(known) = self.0.get(&them.node) {
             if them.incarnation < known.incarnation {
-                return Err(Refusal::Superseded(them.node));
+                return Err(Rejection::Superseded(them.node));
             }
             if them.incarnation == known.incarnation {
                 return if them.process == known.process {
                     Ok(known.current.clone())
                 } else {
-                    Err(Refusal::Claimed(them.node))
+                    Err(Rejection::Claimed(them.node))
                 };
             }
             known.current.cancel();
@@ -229,7 +232,7 @@ mod tests {
         ..ME
     };
 
-    fn changed(change: impl FnOnce(&mut proto::Hello)) -> Result<Identity, Refusal> {
+    fn changed(change: impl FnOnce(&mut proto::Hello)) -> Result<Identity, Rejection> {
         let mut frame = hello(&THEM, ME.node);
         if let Some(proto::frame::Content::Hello(hello)) = &mut frame.content {
             change(hello);
@@ -268,19 +271,19 @@ mod tests {
             |newest| changed(|hello| (hello.protocol_version, hello.newest_version) = (1, newest));
         assert!(speaking(Release::V0_5.protocol()).is_ok());
         for newest in 0..Release::V0_5.protocol() {
-            assert_eq!(speaking(newest), Err(Refusal::Older(THEM.node)));
+            assert_eq!(speaking(newest), Err(Rejection::Older(THEM.node)));
         }
         let stranger = changed(|hello| {
             (hello.protocol_version, hello.newest_version) = (1, 1);
             hello.cluster_id = vec![2; 16].into();
         });
-        assert_eq!(stranger, Err(Refusal::Cluster));
+        assert_eq!(stranger, Err(Rejection::Cluster));
     }
 
     #[test]
-    fn a_hello_that_does_not_match_is_refused_with_the_reason() {
+    fn a_hello_that_does_not_match_is_rejected_with_the_reason() {
         let later = Versions::OURS.newest + 1;
-        let version = Refusal::Version {
+        let version = Rejection::Version {
             theirs: Versions {
                 oldest: later,
                 newest: later,
@@ -288,30 +291,30 @@ mod tests {
             ours: Versions::OURS,
         };
         let hello = changed(|hello| hello.protocol_version = later);
-        assert!(Refusal::Theirs(version.to_string()).is_about_versions());
-        assert!(!Refusal::Theirs(Refusal::Cluster.to_string()).is_about_versions());
+        assert!(Rejection::Theirs(version.to_string()).is_about_versions());
+        assert!(!Rejection::Theirs(Rejection::Cluster.to_string()).is_about_versions());
         assert_eq!(hello, Err(version));
         let other = vec![2; 16];
         assert_eq!(
             changed(|hello| hello.cluster_id = other.into()),
-            Err(Refusal::Cluster)
+            Err(Rejection::Cluster)
         );
         assert_eq!(
             changed(|hello| hello.cluster_id = vec![1; 15].into()),
-            Err(Refusal::Cluster)
+            Err(Rejection::Cluster)
         );
-        let node = Refusal::Node {
+        let node = Rejection::Node {
             theirs: NodeId(3),
             expected: NodeId(1),
         };
         assert_eq!(changed(|hello| hello.target_node_id = 3), Err(node));
-        let claimed = Refusal::Claimed(NodeId(1));
+        let claimed = Rejection::Claimed(NodeId(1));
         assert_eq!(changed(|hello| hello.node_id = 1), Err(claimed));
-        assert_eq!(introduced(None, &ME), Err(Refusal::Speechless));
+        assert_eq!(introduced(None, &ME), Err(Rejection::Speechless));
         let payload = proto::Frame {
             content: Some(proto::frame::Content::Payload("payload".into())),
         };
-        assert_eq!(introduced(Some(payload), &ME), Err(Refusal::Speechless));
+        assert_eq!(introduced(Some(payload), &ME), Err(Rejection::Speechless));
     }
 
     #[test]
@@ -330,7 +333,7 @@ mod tests {
         assert!(first.is_cancelled() && !second.is_cancelled());
         assert_eq!(
             known.meet(&THEM, &closing).expect_err("earlier"),
-            Refusal::Superseded(THEM.node)
+            Rejection::Superseded(THEM.node)
         );
         closing.cancel();
         assert!(second.is_cancelled());
@@ -347,7 +350,7 @@ mod tests {
         };
         assert_eq!(
             known.meet(&copy, &closing).expect_err("a copy"),
-            Refusal::Claimed(THEM.node)
+            Rejection::Claimed(THEM.node)
         );
         assert!(!first.is_cancelled());
     }

@@ -56,10 +56,10 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// The id of the node.
     pub node: NodeId,
-    /// Grows with every start of the node. A process with a smaller incarnation than a known one is refused.
+    /// Grows with every start of the node. A process with a smaller incarnation than a known one is rejected.
     pub incarnation: u64,
     /// Drawn at every start. Two processes on copies of one data directory can have the same incarnation; then the
-    /// second one is refused.
+    /// second one is rejected.
     pub process: u64,
     /// The protocol versions that the node speaks.
     pub speaks: Versions,

@@ -38,7 +38,7 @@ pub use coalesced_writes::CoalescingWriter;
 pub use grpc::{
     CallError, Calls, GrpcConfig, GrpcLinks, GrpcSetup, Port, PortSetup, Security, StartError,
 };
-pub use handshake::Refusal;
+pub use handshake::Rejection;
 pub use identity::{ClusterId, Identity, Versions};
 pub use link::{
     Broken, Class, FRAME_BYTES_MAX, Incoming, Link, LinkReceiver, LinkSender, Links, OpenError,

@@ -7,7 +7,7 @@ use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use longhaul_types::NodeId;
 use tokio::sync::mpsc;
 
-use crate::{handshake::Refusal, identity::Versions};
+use crate::{handshake::Rejection, identity::Versions};
 
 /// Largest frame, in bytes. Frames are usually far smaller, except for content that cannot be divided.
 pub const FRAME_BYTES_MAX: usize = 64 << 20;
@@ -72,11 +72,11 @@ pub trait Links: Send + Sync + 'static {
     /// Opens a link. Resolves when both nodes have checked each other's identity.
     ///
     /// After a failure, the next attempt for the same node and class first waits, longer after each further failure and
-    /// longest after a refusal. A new address ends the wait. The future may be dropped at any time.
+    /// longest after a rejection. A new address ends the wait. The future may be dropped at any time.
     fn open(&self, to: NodeId, class: Class) -> BoxFuture<'static, Result<Link, OpenError>>;
 
     /// Returns a channel with the links of a class that others open from now on. It replaces the channel of an earlier
-    /// call. Links of a class without a channel are refused.
+    /// call. Links of a class without a channel are rejected.
     fn accept(&self, class: Class) -> Incoming;
 
     /// Returns the protocol versions that this node speaks.
@@ -84,7 +84,7 @@ pub trait Links: Send + Sync + 'static {
         Versions::OURS
     }
 
-    /// Waits until a member has been rejected with [`Refusal::Older`], and returns it.
+    /// Waits until a member has been rejected with [`Rejection::Older`], and returns it.
     fn older_member(&self) -> BoxFuture<'static, NodeId> {
         Box::pin(std::future::pending())
     }
@@ -101,7 +101,7 @@ pub trait Links: Send + Sync + 'static {
     }
 }
 
-/// The links of one class that others have opened. When it is dropped, links of that class are refused.
+/// The links of one class that others have opened. When it is dropped, links of that class are rejected.
 pub type Incoming = mpsc::Receiver<Link>;
 
 /// A bidirectional stream of frames to another node. It ends when either side drops it.
@@ -155,13 +155,13 @@ pub enum OpenError {
         /// The reason.
         reason: String,
     },
-    /// One of the two nodes refused the link.
-    #[error("no link with node {to}: {refusal}")]
-    Refused {
+    /// One of the two nodes rejected the link.
+    #[error("no link with node {to}: {rejection}")]
+    Rejected {
         /// The node.
         to: NodeId,
         /// The reason.
-        refusal: Refusal,
+        rejection: Rejection,
     },
 }
 

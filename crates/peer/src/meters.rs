@@ -3,13 +3,13 @@
 use metrics::{Counter, Gauge, counter, gauge};
 
 use crate::watched_files::Reload;
-use crate::{handshake::Refusal, link::Class};
+use crate::{handshake::Rejection, link::Class};
 
 const STREAMS: &str = "longhaul_peer_streams";
 const FRAMES: &str = "longhaul_peer_frames_total";
 const BYTES: &str = "longhaul_peer_bytes_total";
 const RECONNECTS: &str = "longhaul_peer_reconnects_total";
-const REFUSED: &str = "longhaul_peer_refused_handshakes_total";
+const REJECTED: &str = "longhaul_peer_refused_handshakes_total";
 const RELAYED: &str = "longhaul_peer_relayed_nodes";
 const RELOADS: &str = "longhaul_peer_certificate_reloads_total";
 
@@ -73,16 +73,16 @@ pub(crate) fn relayed_nodes() -> Gauge {
     gauge!(RELAYED)
 }
 
-/// Counts a handshake that this node or the other one has refused.
-pub(crate) fn refused(refusal: &Refusal) {
-    counter!(REFUSED, "reason" => refusal.name()).increment(1);
+/// Counts a handshake that this node or the other one has rejected.
+pub(crate) fn rejected(rejection: &Rejection) {
+    counter!(REJECTED, "reason" => rejection.name()).increment(1);
 }
 
 /// Counts a change of the certificate files, and whether it could be used.
 pub(crate) fn reloaded(outcome: Reload) {
     let outcome = match outcome {
         Reload::Taken => "taken",
-        Reload::Refused => "refused",
+        Reload::Rejected => "refused",
     };
     counter!(RELOADS, "outcome" => outcome).increment(1);
 }

@@ -62,9 +62,9 @@ impl TlsFiles {
         Tls::load(self).map(drop)
     }
 
-    /// Returns why other nodes with the same authorities and name refuse a chain of certificates at the time `at`.
+    /// Returns why other nodes with the same authorities and name reject a chain of certificates at the time `at`.
     #[must_use]
-    pub fn why_refused(
+    pub fn why_rejected(
         &self,
         chain: &[CertificateDer<'_>],
         roots: RootCertStore,
@@ -142,7 +142,7 @@ impl TlsError {
         Self::Unusable(reason.to_string())
     }
 
-    /// Creates the error for a key that was refused together with a chain.
+    /// Creates the error for a key that was rejected together with a chain.
     #[must_use]
     pub fn of_key(key: &Path, error: rustls::Error) -> Self {
         match error {
@@ -403,7 +403,7 @@ pub fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'stati
     Ok(found)
 }
 
-/// Returns the error for a file that the parser has refused. The parser skips an encrypted key of PKCS #8 (RFC 7468, section 11),
+/// Returns the error for a file that the parser has rejected. The parser skips an encrypted key of PKCS #8 (RFC 7468, section 11),
 /// and fails at the headers of one in OpenSSL's traditional form (RFC 1421, section 4.6.1.1).
 fn undecodable(path: &Path, what: &'static str, pem: &[u8], reason: &dyn fmt::Display) -> TlsError {
     let text = String::from_utf8_lossy(pem);

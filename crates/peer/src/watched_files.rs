@@ -40,7 +40,7 @@ pub enum Reload {
     /// The changed files are in use.
     Taken,
     /// The changed files cannot be used, so the value is still made from the old ones.
-    Refused,
+    Rejected,
 }
 
 impl<T, E> WatchedFiles<T, E>
@@ -113,7 +113,7 @@ where
                 Err(error) => {
                     let complaint = error.to_string();
                     if complained.as_ref() != Some(&complaint) {
-                        on_change(Reload::Refused);
+                        on_change(Reload::Rejected);
                         tracing::warn!(
                             error = complaint,
                             "the changed {what} cannot be used; keeping the old one"

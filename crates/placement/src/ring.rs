@@ -12,16 +12,16 @@ use crate::Candidate;
 /// Number of places of one node on the ring. With this many, the nodes' shares differ little before replicas are moved.
 const PLACES: u64 = 128;
 
-pub(crate) struct Ring(HashRing<Place, Stable>);
+pub(crate) struct Ring(HashRing<RingPoint, Stable>);
 
 /// One place of a node on the ring.
 #[derive(Clone, Debug)]
-struct Place {
+struct RingPoint {
     node: NodeId,
     hash: u64,
 }
 
-impl std::hash::Hash for Place {
+impl std::hash::Hash for RingPoint {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.hash);
     }
@@ -43,7 +43,7 @@ impl Ring {
         let mut ring = HashRing::with_hasher(Stable);
         let places = candidates.iter().flat_map(|candidate| {
             let node = candidate.node;
-            (0..PLACES).map(move |place| Place {
+            (0..PLACES).map(move |place| RingPoint {
                 node,
                 hash: hash_of([node.0, place]),
             })

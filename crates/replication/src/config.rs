@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_relations_are_refused() {
+    fn broken_relations_are_rejected() {
         let short = GroupConfig {
             election_timeout_min: Duration::from_millis(250),
             ..GroupConfig::default()

@@ -95,7 +95,7 @@ impl ElectionGuard {
     }
 
     /// Returns the response to a candidate that this replica must not vote for, or `None` if openraft may decide.
-    fn refusal(
+    fn rejection(
         &self,
         raft: &Raft,
         request: &VoteRequest<TypeConfig>,
@@ -115,8 +115,8 @@ impl ElectionGuard {
         raft: &Raft,
         mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, String> {
-        if let Some(refusal) = self.refusal(raft, &request) {
-            return Ok(refusal);
+        if let Some(rejection) = self.rejection(raft, &request) {
+            return Ok(rejection);
         }
         if let Some(leader) = &mut request.leadership_transfer_from {
             // Not from the metrics, which lag while a vote is being saved.
@@ -131,8 +131,8 @@ impl ElectionGuard {
         raft: &Raft,
         request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, String> {
-        match self.refusal(raft, &request) {
-            Some(refusal) => Ok(refusal),
+        match self.rejection(raft, &request) {
+            Some(rejection) => Ok(rejection),
             None => {
                 let answer = raft.pre_vote(request).await;
                 answer.map_err(|fatal| fatal.to_string())
@@ -140,7 +140,7 @@ impl ElectionGuard {
         }
     }
 
-    /// Handles a transfer of leadership. Refuses it if this replica may not campaign, because openraft would start the
+    /// Handles a transfer of leadership. Rejects it if this replica may not campaign, because openraft would start the
     /// election at once.
     pub(crate) async fn transfer_leader(
         &self,

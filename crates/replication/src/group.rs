@@ -368,11 +368,11 @@ impl Group {
         }
         match self.0.raft.initialize(voters).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
-            Err(RaftError::APIError(InitializeError::NotInMembers(refused))) => {
-                unreachable!("this node is one of the voters, but {refused}")
+            Err(RaftError::APIError(InitializeError::NotInMembers(rejected))) => {
+                unreachable!("this node is one of the voters, but {rejected}")
             }
-            Err(RaftError::APIError(InitializeError::InvalidMembership(refused))) => {
-                unreachable!("any set of voters with this node is valid, but {refused}")
+            Err(RaftError::APIError(InitializeError::InvalidMembership(rejected))) => {
+                unreachable!("any set of voters with this node is valid, but {rejected}")
             }
             Err(RaftError::Fatal(_)) => return Err(Stopped),
         }

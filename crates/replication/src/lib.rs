@@ -47,7 +47,7 @@ pub use group::{
 pub use leadership::Leadership;
 pub use longhaul_wal::{GroupId, GroupLog};
 pub use machine::{
-    Applied, Checkpoint, CompressionFilter, Machine, MachineFault, Relief, Snapshot,
+    Applied, Checkpoint, CompressionFilter, ForcedCheckpoint, Machine, MachineFault, Snapshot,
     SnapshotReader, Stage, StagedState, Staging,
 };
 pub use network::{HeartbeatClock, Network, RemoteConfig};

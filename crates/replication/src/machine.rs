@@ -27,7 +27,7 @@ pub trait Machine: Send + 'static {
 
     /// Returns a future if too much of the applied state is in memory only. Called before each entry is applied. The
     /// entry waits until the future has written that state to storage.
-    fn relief(&mut self) -> Option<Relief> {
+    fn relief(&mut self) -> Option<ForcedCheckpoint> {
         None
     }
 
@@ -36,7 +36,7 @@ pub trait Machine: Send + 'static {
     ///
     /// # Errors
     /// A fault stops the replica permanently.
-    fn prefetch(&mut self, _commands: &Bytes) -> Result<Option<Relief>, MachineFault> {
+    fn prefetch(&mut self, _commands: &Bytes) -> Result<Option<ForcedCheckpoint>, MachineFault> {
         Ok(None)
     }
 
@@ -48,7 +48,7 @@ pub trait Machine: Send + 'static {
 
     /// Returns a future if applying the last entry takes more than [`Machine::apply`] may wait for. The entry counts as applied
     /// once the future has ended.
-    fn rest_of_entry(&mut self) -> Option<Relief> {
+    fn rest_of_entry(&mut self) -> Option<ForcedCheckpoint> {
         None
     }
 
@@ -114,7 +114,7 @@ pub type CompressionFilter = fn(&[u8]) -> bool;
 
 /// Storage work that an entry waits for, such as writing applied state to free memory. Must not wait for another entry to be
 /// applied or for a call of [`Machine::checkpoint`], because neither happens before it completes.
-pub type Relief = BoxFuture<'static, Result<(), MachineFault>>;
+pub type ForcedCheckpoint = BoxFuture<'static, Result<(), MachineFault>>;
 
 /// Writes a checkpoint. May block. The state is durable when it returns.
 pub type Checkpoint = Box<dyn FnOnce() -> Result<(), MachineFault> + Send>;

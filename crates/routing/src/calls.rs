@@ -163,7 +163,7 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::ListTenants(it) => of::<task_queues::ListTenants>(it),
         Request::ListHolders(it) => of::<holders::ListHolders>(it),
         Request::ListLeased(it) => of::<holders::ListLeased>(it),
-        Request::LendPlace(it) => of::<holders::LendPlace>(it),
+        Request::LendSlot(it) => of::<holders::LendSlot>(it),
         Request::OfferParked(it) => of::<parked::OfferParked>(it),
         Request::RetryHeld(it) => of::<code_mismatches::RetryHeld>(it),
         Request::ShareHeldEntities(it) => of::<code_mismatches::ShareHeldEntities>(it),

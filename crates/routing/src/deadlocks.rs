@@ -60,7 +60,7 @@ impl Router {
             for id in borrowers {
                 tracing::debug!(hub = hub.0, instance = %id, "a sub-orchestration begins in the place of an ancestor");
                 if self
-                    .lend_place(InstanceKey::new(hub, id.clone()))
+                    .lend_slot(InstanceKey::new(hub, id.clone()))
                     .await
                     .is_err()
                 {

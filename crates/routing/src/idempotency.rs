@@ -32,7 +32,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::Rewind { .. }
         | Command::RewindWith { .. }
         | Command::By { .. }
-        // A repetition would force a second turn, or be refused because the first one has ended the instance.
+        // A repetition would force a second turn, or be rejected because the first one has ended the instance.
         | Command::ForceTurn { .. }
         // The repetition finds no timer, but the caller needs the reply to the first attempt.
         | Command::FireEarly { .. }

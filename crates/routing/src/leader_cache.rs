@@ -47,7 +47,7 @@ enum Hint {
     /// Another node has named this leader, or it has accepted a call.
     Leader(NodeId),
     /// This node does not lead, or cannot be reached. The next call begins with the replica after it.
-    Refused(NodeId),
+    Rejected(NodeId),
 }
 
 impl LeaderCache {
@@ -94,11 +94,11 @@ impl LeaderCache {
     ) -> impl Iterator<Item = NodeId> + use<> {
         let mut replicas = (self.replicas)(id).nodes;
         let count = replicas.len().max(1);
-        let refused = match self.hints.read().get(&id) {
-            Some(Hint::Refused(node)) => replicas.iter().position(|it| it == node),
+        let rejected = match self.hints.read().get(&id) {
+            Some(Hint::Rejected(node)) => replicas.iter().position(|it| it == node),
             Some(Hint::Leader(_)) | None => None,
         };
-        replicas.rotate_left(refused.map_or(attempt, |at| at + 1) % count);
+        replicas.rotate_left(rejected.map_or(attempt, |at| at + 1) % count);
         replicas.into_iter()
     }
 
@@ -138,7 +138,7 @@ impl LeaderCache {
     fn hint(&self, id: PartitionId) -> Option<NodeId> {
         match self.hints.read().get(&id)? {
             Hint::Leader(node) => Some(*node),
-            Hint::Refused(_) => None,
+            Hint::Rejected(_) => None,
         }
     }
 
@@ -154,7 +154,7 @@ impl LeaderCache {
     pub(crate) fn invalidate(&self, id: PartitionId, node: NodeId) {
         let mut hints = self.hints.write();
         if !matches!(hints.get(&id), Some(Hint::Leader(other)) if *other != node) {
-            hints.insert(id, Hint::Refused(node));
+            hints.insert(id, Hint::Rejected(node));
         }
     }
 

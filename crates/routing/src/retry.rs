@@ -99,7 +99,7 @@ impl RetryState {
             }
             // Another node may become the leader soon.
             Failure::DiskFull { .. } => self.full = Some(failure.clone()),
-            // The leader has refused the call, so no attempt is in progress any more. But an earlier one may have taken
+            // The leader has rejected the call, so no attempt is in progress any more. But an earlier one may have taken
             // effect.
             Failure::Overloaded | Failure::Full { .. } | Failure::NoRoom(_) => {
                 return RetryDecision::Stop(self.last(failure));

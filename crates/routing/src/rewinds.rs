@@ -11,8 +11,8 @@ use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use longhaul_engine::history::Frames;
 use longhaul_engine::rewind::{
-    self, Advice, Before, ChildFate, Compensation, Condition, Obstacle, OverdueTimer, ParentCall,
-    PlannedChild, Repeat, Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
+    self, Advice, Before, ChildOutcome, Compensation, Condition, Obstacle, OverdueTimer,
+    ParentCall, PlannedChild, Repeat, Restart, RewindOptions, RewindPlan, Step, Subject, WorkKind,
 };
 use longhaul_engine::{Command, InstanceKey, InstanceView, Status};
 use longhaul_types::{ExecutionId, Feature, InstanceId, NeedsUpgrade, Timestamp};
@@ -32,7 +32,7 @@ const ANCESTORS_MAX: usize = 50;
 /// Maximum number of rewinds that are advised together.
 const ADVISED_MAX: usize = 20;
 
-/// The reason why a rewind is refused.
+/// The reason why a rewind is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RewindRejection {
     /// The instance does not exist.
@@ -66,7 +66,7 @@ pub struct RewindPreview {
     pub plan: RewindPlan,
     /// The effects on its descendants.
     pub descendants: Descendants,
-    /// The reason why the rewind is refused as [`RewindRejection::Unsafe`].
+    /// The reason why the rewind is rejected as [`RewindRejection::Unsafe`].
     pub hazard: Option<Hazard>,
 }
 
@@ -107,7 +107,7 @@ pub struct Descendant {
     /// The child.
     pub child: PlannedChild,
     /// The effect of the rewind on it.
-    pub fate: ChildFate,
+    pub fate: ChildOutcome,
     /// Whether its ID belongs to an instance that a client or a parent with another ID has started.
     pub is_id_taken: bool,
 }
@@ -195,7 +195,7 @@ pub struct CheckedRewind {
 }
 
 impl CheckedRewind {
-    /// Returns the command for the rewind, which creates `execution`. The partition refuses it if the instance is no longer the one
+    /// Returns the command for the rewind, which creates `execution`. The partition rejects it if the instance is no longer the one
     /// that was checked.
     #[must_use]
     pub fn into_command(
@@ -248,17 +248,17 @@ impl Router {
             self.preview_rewind(key, (&options, Compensations::Possible), Timestamp::EPOCH);
         Ok(match preview.await? {
             Ok(preview) => preview.accept(options),
-            // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it refuses the command,
+            // Only the partition knows whether an earlier attempt of this request has succeeded. Otherwise it rejects the command,
             // because no instance has the new execution, even if it has failed in the meantime.
             Err(RewindRejection::NotFound | RewindRejection::Obstacle(_)) => Ok(CheckedRewind {
                 options,
                 execution: execution.clone(),
             }),
-            Err(refusal) => Err(refusal),
+            Err(rejection) => Err(rejection),
         })
     }
 
-    /// Returns what a rewind at the time `now` would do, or why it would be refused. Instead of [`RewindRejection::Unsafe`], the
+    /// Returns what a rewind at the time `now` would do, or why it would be rejected. Instead of [`RewindRejection::Unsafe`], the
     /// preview has a hazard.
     ///
     /// # Errors
@@ -278,9 +278,9 @@ impl Router {
             return Ok(Err(RewindRejection::NotFound));
         };
         if options.reopen
-            && let Some(refusal) = self.refusal_of_parent(&view).await?
+            && let Some(rejection) = self.rejection_of_parent(&view).await?
         {
-            return Ok(Err(refusal));
+            return Ok(Err(rejection));
         }
         let plan = match self.plan(&subject, options, now) {
             Ok(plan) => plan,
@@ -336,10 +336,12 @@ impl Router {
             reopen |= found.iter().any(|it| {
                 matches!(
                     it.fate,
-                    ChildFate::GivesFailure | ChildFate::StartsAgain(Restart::Terminated)
+                    ChildOutcome::GivesFailure | ChildOutcome::StartsAgain(Restart::Terminated)
                 )
             });
-            let failed = found.into_iter().filter(|it| it.fate == ChildFate::Rewound);
+            let failed = found
+                .into_iter()
+                .filter(|it| it.fate == ChildOutcome::Rewound);
             next.extend(failed.map(|it| (InstanceKey::new(key.hub, it.child.instance), false)));
             if is_root || !matches!(advice, Advice::Rewind | Advice::FixCode) {
                 advised.push((key.id, advice));
@@ -388,7 +390,7 @@ impl Router {
             let is_reached = |it: &PlannedChild| {
                 it.instance == child.key.id
                     && it.condition == Condition::Always
-                    && it.fate(failed, Some(&child)) == ChildFate::Rewound
+                    && it.fate(failed, Some(&child)) == ChildOutcome::Rewound
             };
             let children = self
                 .planned_children(&parent, &RewindOptions::default())
@@ -456,8 +458,8 @@ impl Router {
         }))
     }
 
-    /// Refuses to reopen a child whose new result could not reach its parent. A failed child can be rewound in any case.
-    async fn refusal_of_parent(
+    /// Rejects to reopen a child whose new result could not reach its parent. A failed child can be rewound in any case.
+    async fn rejection_of_parent(
         &self,
         view: &InstanceView,
     ) -> Result<Option<RewindRejection>, ReadError> {
@@ -499,10 +501,10 @@ impl Router {
             children.truncate(room);
             let found = self.look_up(&parent, children).await?;
             let runs_again = |it: &&Descendant| match it.fate {
-                ChildFate::StartsAgain(why) => {
+                ChildOutcome::StartsAgain(why) => {
                     matches!(why, Restart::CalledAgain | Restart::Terminated)
                 }
-                fate => matches!(fate, ChildFate::Rewound | ChildFate::Reopened),
+                fate => matches!(fate, ChildOutcome::Rewound | ChildOutcome::Reopened),
             };
             let again = found.iter().filter(runs_again);
             rewound.extend(again.map(|it| (parent.clone(), it.clone())));
@@ -519,18 +521,18 @@ impl Router {
                 };
                 if let Some((view, subject)) = subject {
                     let plan = match fate {
-                        ChildFate::StartsAgain(_) => rewind::plan_restart(&subject.events),
+                        ChildOutcome::StartsAgain(_) => rewind::plan_restart(&subject.events),
                         _ => {
                             all.add_events(&subject);
                             self.plan(&subject, &child.options(), now)
                                 .unwrap_or_default()
                         }
                     };
-                    if fate == ChildFate::Rewound && all.compensated.is_none() {
+                    if fate == ChildOutcome::Rewound && all.compensated.is_none() {
                         let ignored = Compensation::ignored_by(&subject, &plan);
                         all.compensated = ignored.map(|it| (child.instance.clone(), it));
                     }
-                    if fate == ChildFate::StartsAgain(Restart::Terminated)
+                    if fate == ChildOutcome::StartsAgain(Restart::Terminated)
                         && may_have_worked(&view, &plan)
                     {
                         all.terminated.get_or_insert_with(|| child.instance.clone());

@@ -199,7 +199,7 @@ pub(crate) fn path_of_type<T>() -> &'static str {
 ///
 /// # Panics
 /// If the compiler's text for it does not end with an identifier. That text is not guaranteed, so anything unexpected is
-/// refused before it gets into a history.
+/// rejected before it gets into a history.
 pub(crate) fn name_of_function<F>() -> &'static str {
     let path = type_name::<F>();
     let name = last_segment(path);

@@ -30,7 +30,7 @@ use longhaul_types::HubName;
 use crate::kubernetes_credentials::CredentialsArgs;
 
 pub use help::command;
-pub use recovery::{RecoverArgs, RestoreArgs, StandbyCommand, StandbyPlace, StandbyRunArgs};
+pub use recovery::{RecoverArgs, RestoreArgs, StandbyCommand, StandbyLocation, StandbyRunArgs};
 pub use reference::reference_page;
 
 /// The version, and the abbreviated id of the commit that this binary was built from.
@@ -586,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_flags_are_refused() {
+    fn bad_flags_are_rejected() {
         for flags in [
             ["dev", "--hub", "a b"].as_slice(),
             &["dev", "--port", "65536"],

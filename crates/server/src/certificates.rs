@@ -37,7 +37,7 @@ pub(crate) fn of_node(
         ExtendedKeyUsagePurpose::ClientAuth,
         ExtendedKeyUsagePurpose::ServerAuth,
     ];
-    // Python 3.13 and later refuse certificates without it.
+    // Python 3.13 and later reject certificates without it.
     params.use_authority_key_identifier_extension = true;
     Ok(params)
 }

@@ -314,20 +314,20 @@ mod tests {
         write(&args).expect("written");
         let key = args.dir.join("n1").join(KEY);
         let first = fs::read(&key).expect("there");
-        let refused = write(&args).expect_err("refused").to_string();
-        assert!(refused.contains("--dir"), "{refused}");
+        let rejected = write(&args).expect_err("refused").to_string();
+        assert!(rejected.contains("--dir"), "{rejected}");
         assert_eq!(fs::read(&key).expect("there"), first);
     }
 
     #[test]
-    fn nodes_with_the_same_name_are_refused() {
+    fn nodes_with_the_same_name_are_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
         let mut args = args(dir.path(), false);
         args.nodes[1].name = "n1".to_owned();
-        let refused = write(&args).expect_err("refused");
+        let rejected = write(&args).expect_err("refused");
         assert!(
-            format!("{refused:#}").contains("must differ"),
-            "{refused:#}"
+            format!("{rejected:#}").contains("must differ"),
+            "{rejected:#}"
         );
         assert!(!args.dir.exists());
     }

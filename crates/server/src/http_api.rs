@@ -203,7 +203,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
 
     fn make(&self, name: HubName) -> BoxFuture<'static, Result<HubId, HubChangeError>> {
         let registry = self.registry.clone();
-        async move { registry.create(&name).await.map_err(refused) }.boxed()
+        async move { registry.create(&name).await.map_err(rejected) }.boxed()
     }
 
     fn change(
@@ -217,7 +217,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         );
         async move {
             for setting in settings? {
-                registry.set(&name, setting).await.map_err(refused)?;
+                registry.set(&name, setting).await.map_err(rejected)?;
             }
             Ok(())
         }
@@ -229,7 +229,7 @@ impl longhaul_http_api::Hubs for ShownHubs {
         name: HubName,
     ) -> BoxFuture<'static, Result<Arc<HubQueues>, HubChangeError>> {
         let registry = self.registry.clone();
-        async move { registry.newest_queues(&name).await.map_err(refused) }.boxed()
+        async move { registry.newest_queues(&name).await.map_err(rejected) }.boxed()
     }
 
     fn change_queues(
@@ -243,18 +243,18 @@ impl longhaul_http_api::Hubs for ShownHubs {
             registry
                 .change_queues(&name, base, change)
                 .await
-                .map_err(refused)
+                .map_err(rejected)
         }
         .boxed()
     }
 
     fn delete(&self, name: HubName) -> BoxFuture<'static, Result<(), HubChangeError>> {
         let registry = self.registry.clone();
-        async move { registry.delete(&name).await.map_err(refused) }.boxed()
+        async move { registry.delete(&name).await.map_err(rejected) }.boxed()
     }
 }
 
-fn refused(error: HubError) -> HubChangeError {
+fn rejected(error: HubError) -> HubChangeError {
     match error {
         HubError::Full { .. } | HubError::QueuesFull => HubChangeError::NotNow(error.to_string()),
         HubError::Unavailable(_) => HubChangeError::Unavailable(error.to_string()),

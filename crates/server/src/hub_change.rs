@@ -153,12 +153,12 @@ mod tests {
         ] {
             assert_eq!(first(text), Ok(HubSetting::OnCodeMismatch(choice)));
         }
-        let refused = first("park").expect_err("unknown").to_string();
-        assert!(refused.contains("use hold, fail or default"), "{refused}");
+        let rejected = first("park").expect_err("unknown").to_string();
+        assert!(rejected.contains("use hold, fail or default"), "{rejected}");
     }
 
     #[test]
-    fn one_wrong_value_refuses_the_whole_change() {
+    fn one_wrong_value_rejects_the_whole_change() {
         for (payload_limit, retention, advice) in [
             (Some("16 apples"), Some("2h"), "write it as 16MiB"),
             (Some("0B"), None, "write it as 16MiB"),
@@ -169,8 +169,8 @@ mod tests {
             (None, Some("200years"), "up to 100 years"),
             (None, None, "changes nothing"),
         ] {
-            let refused = parsed(payload_limit, retention).expect_err("wrong");
-            assert!(refused.to_string().contains(advice), "{refused}");
+            let rejected = parsed(payload_limit, retention).expect_err("wrong");
+            assert!(rejected.to_string().contains(advice), "{rejected}");
         }
     }
 }

@@ -21,7 +21,7 @@ use longhaul_cli::kubernetes::{ApiError, ApiServer, ApiServerArgs, Resource};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::secret::{Content, Verdict, Wanted};
+use self::secret::{Content, SecretState, Wanted};
 
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
@@ -65,7 +65,7 @@ struct Metadata {
 /// Runs `longhaul kubernetes credentials`. Must be called outside any async runtime.
 ///
 /// # Errors
-/// The API server refuses a request, or the existing Secret cannot be used.
+/// The API server rejects a request, or the existing Secret cannot be used.
 pub fn run(args: &CredentialsArgs) -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -101,11 +101,11 @@ async fn ensure(args: &CredentialsArgs) -> anyhow::Result<String> {
                 let mut changes = secret::additions(&content);
                 let done =
                     match secret::check(&content, &wanted, now).with_context(|| secret.clone())? {
-                        Verdict::Complete if changes.is_empty() => {
+                        SecretState::Complete if changes.is_empty() => {
                             return Ok(format!("{secret} is complete"));
                         }
-                        Verdict::Complete => format!("added a metrics key to {secret}"),
-                        Verdict::Renew(reason) => {
+                        SecretState::Complete => format!("added a metrics key to {secret}"),
+                        SecretState::Renew(reason) => {
                             changes.extend(
                                 secret::renew(&content, &wanted, now)
                                     .with_context(|| secret.clone())?,

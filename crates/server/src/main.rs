@@ -61,7 +61,7 @@ fn without_unlikely_tips(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Returns the error with only the beginning of the word that was refused.
+/// Returns the error with only the beginning of the word that was rejected.
 fn shortened(mut error: clap::Error) -> clap::Error {
     for kind in [
         ContextKind::InvalidValue,

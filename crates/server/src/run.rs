@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use longhaul_config::{Config, ListenTls, Loaded, Plaintext};
 use longhaul_gateway::ports::PlainGrpc;
-use longhaul_node::DataPlace;
+use longhaul_node::DataLocation;
 use longhaul_node::descriptors;
 use longhaul_node::memory::arenas;
 use longhaul_telemetry::logs;
@@ -172,8 +172,8 @@ fn run(
         tracing::info!("this build is unoptimized; {FULL_SPEED_ADVICE}");
     }
     let (data, skips_time) = match data {
-        Data::Configured => (DataPlace::Configured, false),
-        Data::Ephemeral { skips_time } => (DataPlace::Ephemeral, skips_time),
+        Data::Configured => (DataLocation::Configured, false),
+        Data::Ephemeral { skips_time } => (DataLocation::Ephemeral, skips_time),
     };
     let setup = ServerSetup {
         // Nodes for development stop together, so there is no other node that clients could move to.

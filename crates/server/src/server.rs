@@ -15,7 +15,7 @@ use longhaul_gateway::http::About;
 use longhaul_gateway::ports::{PlainGrpc, Ports};
 use longhaul_gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
 use longhaul_node::data_dir::{DataDir, hex};
-use longhaul_node::{Components, DataPlace, Machine, Node, NodeSetup, formed_settings};
+use longhaul_node::{Components, DataLocation, Machine, Node, NodeSetup, formed_settings};
 use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_types::HubName;
 use tokio::time::{Instant, timeout_at};
@@ -40,7 +40,7 @@ pub struct ServerSetup {
     /// The configuration, with valid values.
     pub loaded: Loaded,
     /// Where the data is kept.
-    pub data: DataPlace,
+    pub data: DataLocation,
     /// Whether the server also listens on the port that clients without a connection string use.
     pub plain_grpc: PlainGrpc,
     /// Its clock, randomness and memory.
@@ -68,7 +68,7 @@ impl ServerSetup {
     /// The process already has another recorder for metrics.
     pub fn of_process(
         loaded: &Loaded,
-        data: DataPlace,
+        data: DataLocation,
         plain_grpc: PlainGrpc,
     ) -> anyhow::Result<Self> {
         Ok(Self {
@@ -104,7 +104,7 @@ impl Server {
     /// Starts a server. It serves clients when this returns.
     ///
     /// # Errors
-    /// A port is taken, the data directory is refused, or its content cannot be recovered. Nothing runs then.
+    /// A port is taken, the data directory is rejected, or its content cannot be recovered. Nothing runs then.
     pub async fn start(setup: ServerSetup) -> anyhow::Result<Self> {
         let (began, config, machine) = (Instant::now(), &setup.loaded.config, &setup.machine);
         let bound = BoundGateway::bind(config, setup.plain_grpc).await?;

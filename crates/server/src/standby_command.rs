@@ -13,7 +13,7 @@ use longhaul_telemetry::metrics::MetricsPage;
 use longhaul_telemetry::{logs, traces};
 use serde_json::json;
 
-use crate::args::{StandbyCommand, StandbyPlace, StandbyRunArgs};
+use crate::args::{StandbyCommand, StandbyLocation, StandbyRunArgs};
 use crate::generated_credentials::GeneratedCredentials;
 use crate::restore_command::block_on;
 use crate::service_manager::ServiceManager;
@@ -23,7 +23,7 @@ use crate::{node_file, other_clusters, run};
 /// Runs `longhaul standby`. Must be called outside of any async runtime.
 ///
 /// # Errors
-/// The standby cannot start, does not run, or refuses.
+/// The standby cannot start, does not run, or rejects.
 pub fn run(command: &StandbyCommand) -> anyhow::Result<ExitCode> {
     match command {
         StandbyCommand::Run(args) => return follow(args),
@@ -104,7 +104,7 @@ fn follow(args: &StandbyRunArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn show(place: &StandbyPlace, status: &Status) -> anyhow::Result<()> {
+fn show(place: &StandbyLocation, status: &Status) -> anyhow::Result<()> {
     let until = status.replayed_until_ms.map(|it| it.to_string());
     let mut said = match (&status.cluster_id, until.as_ref().zip(status.lag_seconds)) {
         (Some(cluster), Some((until, lag))) => {
@@ -136,7 +136,7 @@ fn show(place: &StandbyPlace, status: &Status) -> anyhow::Result<()> {
     Ok(print(place.output, said, result)?)
 }
 
-fn announce(place: &StandbyPlace, promotion: &Promotion) -> anyhow::Result<()> {
+fn announce(place: &StandbyLocation, promotion: &Promotion) -> anyhow::Result<()> {
     for warning in &promotion.warnings {
         eprintln!("warning: {warning}");
     }

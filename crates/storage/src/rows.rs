@@ -183,7 +183,7 @@ pub trait Store: Send + Sync {
         false
     }
 
-    /// Returns whether the store refuses all writes until it is opened again, although its disk has free space
+    /// Returns whether the store rejects all writes until it is opened again, although its disk has free space
     /// again. All missing changes are in the node's log.
     fn must_reopen(&self) -> bool {
         false

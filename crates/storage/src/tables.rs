@@ -60,7 +60,7 @@ use crate::keys;
 use crate::records::{self, InstanceCounts, PartitionRow, Position};
 use crate::rows::Rows;
 use crate::waiting::{Indexer, SLICE_ROWS};
-use cache::{Place, Residents};
+use cache::{CacheSlot, RecordCache};
 use counters::Counters;
 use history_segments::Runs;
 pub(crate) use lists::ListChange;
@@ -77,7 +77,7 @@ pub struct PartitionTables {
     changes: ChangeLog,
     /// The partition's row as of the last log entry, without the counts of `counters`.
     row: PartitionRow,
-    residents: Residents,
+    record_cache: RecordCache,
     /// Rows that were read for the next log entry. In a full cache, they would evict each other.
     prefetched: BTreeMap<InstanceKey, Bytes>,
     /// The same for records that were read without their payloads.
@@ -167,7 +167,7 @@ impl PartitionTables {
         }
         Ok(Self {
             counters: Counters::open(&*rows, counts)?,
-            residents: Residents::new(resident_bytes_max, is_new),
+            record_cache: RecordCache::new(resident_bytes_max, is_new),
             prefetched: BTreeMap::new(),
             prefetched_outlines: BTreeMap::new(),
             outline: None,
@@ -197,14 +197,14 @@ impl PartitionTables {
     /// As [`PartitionTables::open`].
     pub fn reopen(&self, rows: Arc<dyn Rows>) -> Result<Self, TableFault> {
         let new = PartitionState::new(self.row.state.id, self.row.state.map.clone());
-        let mut tables = Self::open(rows, new, self.residents.bytes_max())?;
+        let mut tables = Self::open(rows, new, self.record_cache.bytes_max())?;
         tables.index_slice = self.index_slice;
         Ok(tables)
     }
 
     /// Changes the `resident_bytes_max` of [`PartitionTables::open`].
     pub fn limit_residents(&mut self, bytes_max: usize) {
-        self.residents.set_bytes_max(bytes_max);
+        self.record_cache.set_bytes_max(bytes_max);
     }
 
     /// Returns the position of the last applied entry; `None` before the first.
@@ -225,7 +225,7 @@ impl PartitionTables {
         self.prefetched_outlines.clear();
         self.runs.prefetched.clear();
         self.outline = None;
-        self.reindexing.end_entry(&self.residents);
+        self.reindexing.end_entry(&self.record_cache);
         self.changed = true;
     }
 
@@ -248,7 +248,7 @@ impl PartitionTables {
     /// Includes the memory that it needs to update the index for their spilled lists.
     #[must_use]
     pub fn changed_bytes(&self) -> u64 {
-        self.residents.dirty_bytes() as u64 + self.reindexing.bytes()
+        self.record_cache.dirty_bytes() as u64 + self.reindexing.bytes()
     }
 
     /// Returns about how many bytes of records and rows were removed since the tables were opened.
@@ -260,7 +260,7 @@ impl PartitionTables {
     /// Returns the number and size of the records in memory.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
-        self.residents.statistics()
+        self.record_cache.statistics()
     }
 
     /// Returns whether there is a frozen checkpoint that is not completed. Until it is, no other one can be frozen.
@@ -293,9 +293,9 @@ impl PartitionTables {
     }
 
     /// Finds a record in memory, or reads it into memory.
-    fn locate(&mut self, key: &InstanceKey) -> Result<Option<Place>, TableFault> {
-        let known = self.residents.find_again(key);
-        if known.is_some() || self.residents.has_all() || self.absent.as_ref() == Some(key) {
+    fn locate(&mut self, key: &InstanceKey) -> Result<Option<CacheSlot>, TableFault> {
+        let known = self.record_cache.find_again(key);
+        if known.is_some() || self.record_cache.has_all() || self.absent.as_ref() == Some(key) {
             return Ok(known);
         }
         self.discard_outline(key);
@@ -309,12 +309,12 @@ impl PartitionTables {
             return Ok(None);
         };
         let decoded = Record::decode(key, record.clone())?;
-        Ok(Some(self.residents.load(key.clone(), record, decoded)))
+        Ok(Some(self.record_cache.load(key.clone(), record, decoded)))
     }
 
     fn record(&mut self, key: &InstanceKey) -> Result<Option<&Record>, TableFault> {
         let place = self.locate(key)?;
-        Ok(place.and_then(|place| self.residents.get(place)))
+        Ok(place.and_then(|place| self.record_cache.get(place)))
     }
 
     fn record_mut(&mut self, key: &InstanceKey) -> Result<Option<&mut Record>, TableFault> {
@@ -322,8 +322,8 @@ impl PartitionTables {
             return Ok(None);
         };
         self.changed = true;
-        self.counters.begin_change(place, &mut self.residents);
-        let record = self.residents.get_mut(place);
+        self.counters.begin_change(place, &mut self.record_cache);
+        let record = self.record_cache.get_mut(place);
         Ok(record.inspect(|it| self.reindexing.begin_change(key, it)))
     }
 
@@ -334,33 +334,33 @@ impl PartitionTables {
             "the id of {key:?} fits the kind of its record"
         );
         let place = self.locate_replaced(&key);
-        let before = place.and_then(|place| self.residents.status(place));
+        let before = place.and_then(|place| self.record_cache.status(place));
         self.counters.replace(key.hub, before, record.status());
-        let before = place.and_then(|place| self.counters.name_at(place, &mut self.residents));
+        let before = place.and_then(|place| self.counters.name_at(place, &mut self.record_cache));
         let after = self.counters.names.name_of(Some(&record));
         self.counters.names.replace(key.hub, before, after);
         self.changed = true;
         self.absent.take_if(|absent| *absent == key);
-        self.residents.put(place, key, record);
+        self.record_cache.put(place, key, record);
     }
 
     fn remove_record(&mut self, key: &InstanceKey) {
         self.load_outline_for_removal(key);
         if let Some(place) = self.locate_replaced(key) {
-            let before = self.residents.status(place);
+            let before = self.record_cache.status(place);
             self.counters.replace(key.hub, before, None);
-            let before = self.counters.name_at(place, &mut self.residents);
+            let before = self.counters.name_at(place, &mut self.record_cache);
             self.counters.names.replace(key.hub, before, None);
             self.changed = true;
-            self.removed_bytes += self.residents.get(place).map_or(0, Record::stored_bytes);
-            self.residents.remove(place);
+            self.removed_bytes += self.record_cache.get(place).map_or(0, Record::stored_bytes);
+            self.record_cache.remove(place);
         }
     }
 
     /// Finds the record that is about to be replaced or removed. The counters and the rows derived from it depend on it,
     /// so it is read if it is not in memory. The engine usually has looked it up before.
-    fn locate_replaced(&mut self, key: &InstanceKey) -> Option<Place> {
-        self.counters.end_change(&self.residents);
+    fn locate_replaced(&mut self, key: &InstanceKey) -> Option<CacheSlot> {
+        self.counters.end_change(&self.record_cache);
         self.locate(key).unwrap_or_else(|fault| {
             self.unread.get_or_insert(fault);
             None
@@ -438,7 +438,7 @@ impl Tables for PartitionTables {
         after: Option<&InstanceKey>,
         limit: usize,
     ) -> Result<Vec<InstanceKey>, TableFault> {
-        active::page(&*self.rows, &mut self.residents, after, limit)
+        active::page(&*self.rows, &mut self.record_cache, after, limit)
     }
 
     fn read_bytes(&self) -> u64 {

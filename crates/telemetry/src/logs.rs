@@ -183,8 +183,8 @@ mod tests {
 
     #[test]
     fn levels_are_checked_before_anything_changes() {
-        let refused = set_levels("info,=loud").expect_err("no level");
-        assert!(refused.contains("log level"), "{refused}");
+        let rejected = set_levels("info,=loud").expect_err("no level");
+        assert!(rejected.contains("log level"), "{rejected}");
     }
 
     #[test]

@@ -24,7 +24,7 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::registry::LookupSpan;
 
-pub use calls::{Traced, TracedAnswer};
+pub use calls::{Traced, TracedResponse};
 pub use export::{Exporter, Traces};
 use layer::{Queue, SpanLayer};
 

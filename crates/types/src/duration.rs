@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused_with_the_right_form() {
+    fn other_texts_are_rejected_with_the_right_form() {
         for (text, says) in [
             ("5M", "write 5m for minutes, or 5months for months"),
             ("1h30M", "write 30m for minutes, or 30months for months"),
@@ -138,8 +138,11 @@ mod tests {
             ("18446744073709551615s 1000000000ns", "such as 30s"),
             (&"1s x".repeat(10_000), "…\" is not"),
         ] {
-            let refusal = parse(text).expect_err(text).to_string();
-            assert!(refusal.contains(says) && refusal.len() < 400, "{refusal}");
+            let rejection = parse(text).expect_err(text).to_string();
+            assert!(
+                rejection.contains(says) && rejection.len() < 400,
+                "{rejection}"
+            );
         }
     }
 

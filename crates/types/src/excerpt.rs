@@ -1,4 +1,4 @@
-//! Shortens the values that refusals and log lines quote, because a caller decides how long they are.
+//! Shortens the values that rejections and log lines quote, because a caller decides how long they are.
 
 use std::borrow::Cow;
 

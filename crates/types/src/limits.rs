@@ -3,7 +3,7 @@
 /// Maximum number of partitions in a cluster.
 pub const PARTITIONS_MAX: u16 = 1024;
 
-/// Characters of an instance id. Source: Azure's scheduler refuses longer ones.
+/// Characters of an instance id. Source: Azure's scheduler rejects longer ones.
 pub const INSTANCE_ID_CHARS_MAX: usize = 100;
 
 /// Characters of a task hub's name. Our choice.
@@ -39,7 +39,7 @@ pub const TAGS_BYTES_DEFAULT: usize = 64 << 10;
 /// entry.
 pub const ACTIONS_DEFAULT: usize = 10_000;
 
-/// Events or operations that may wait for one instance, unless set otherwise. Further ones from clients are refused.
+/// Events or operations that may wait for one instance, unless set otherwise. Further ones from clients are rejected.
 /// Our choice.
 pub const PENDING_EVENTS_DEFAULT: usize = 10_000;
 
@@ -66,7 +66,7 @@ pub const KEYS_MAX: usize = 10_000;
 /// Inbox messages handed to an orchestrator in one work item.
 pub const TURN_EVENTS_MAX: usize = 1_000;
 
-/// Encoded bytes of one work item; SDK clients refuse more than 4 MiB.
+/// Encoded bytes of one work item; SDK clients reject more than 4 MiB.
 pub const WORK_ITEM_BYTES_MAX: usize = 3_500_000;
 
 /// Bytes of the failure details of one activity, operation or orchestration, with their causes. Our choice.
@@ -102,7 +102,7 @@ pub const PAGE_DEFAULT: usize = 100;
 /// Maximum number of instances in a page of a query.
 pub const PAGE_MAX: usize = 1_000;
 
-/// Encoded bytes of a page; SDK clients refuse more than 4 MiB.
+/// Encoded bytes of a page; SDK clients reject more than 4 MiB.
 pub const PAGE_BYTES_MAX: usize = 3_500_000;
 
 /// Bytes of payloads after which a search of one partition returns what it has found. It returns at least one item.

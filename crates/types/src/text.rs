@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn other_encodings_are_refused_with_their_cause() {
+    fn other_encodings_are_rejected_with_their_cause() {
         assert_eq!(decode(b"a\ngr\xf6\xdfe"), Err(NotText::Utf8(2)));
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Utf16));
         assert_eq!(decode(b"\xff\xfea\0-----BEGIN"), Err(NotText::Utf16));

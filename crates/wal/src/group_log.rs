@@ -68,7 +68,7 @@ impl GroupLog {
     pub fn append_prepared(&self, entries: Vec<PreparedEntry>, done: Done) {
         let mut view = self.group.view();
         if let Err(fault) = view.check_append(self.group.id, &entries) {
-            return self.queue(view, Op::Refuse(fault), None, done);
+            return self.queue(view, Op::Reject(fault), None, done);
         }
         let Some(last) = entries.last().map(|it| it.entry.index) else {
             return self.queue(view, Op::Nothing, None, done);
@@ -95,7 +95,7 @@ impl GroupLog {
                 view.vote = Some(vote.clone());
                 Op::Vote(vote)
             }
-            Err(fault) => Op::Refuse(fault),
+            Err(fault) => Op::Reject(fault),
         };
         self.queue(view, op, None, done);
     }
@@ -131,7 +131,7 @@ impl GroupLog {
     pub fn purge(&self, upto_index: u64, upto: Bytes, done: Done) {
         let mut view = self.group.view();
         if let Err(fault) = self.check_payload(&upto) {
-            return self.queue(view, Op::Refuse(fault), None, done);
+            return self.queue(view, Op::Reject(fault), None, done);
         }
         if view
             .purged
@@ -166,7 +166,7 @@ impl GroupLog {
                 view.note = Some(note.clone());
                 Op::Note(note)
             }
-            Err(fault) => Op::Refuse(fault),
+            Err(fault) => Op::Reject(fault),
         };
         self.queue(view, op, None, done);
     }
@@ -193,7 +193,7 @@ impl GroupLog {
     pub fn destroy_noting(&self, note: Bytes, done: Done) {
         let mut view = self.group.view();
         if let Err(fault) = self.check_payload(&note) {
-            return self.queue(view, Op::Refuse(fault), None, done);
+            return self.queue(view, Op::Reject(fault), None, done);
         }
         view.destroy();
         view.note = Some(note.clone());

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::entry::{GroupId, PreparedEntry};
 use crate::error::WalFault;
 use crate::record::{Kind, Record};
-use crate::stall::Pulse;
+use crate::stall::WriterProgress;
 use crate::view::Group;
 
 /// Callback of one operation. Gets `Ok` once the operation is durable. The writer calls the
@@ -37,7 +37,7 @@ pub(crate) enum Op {
     Nothing,
     /// A rejected operation. Its callback gets the error in order, after those of earlier
     /// operations.
-    Refuse(WalFault),
+    Reject(WalFault),
 }
 
 /// An operation in the queue.
@@ -102,7 +102,7 @@ impl Queued {
                     }
                 }
             }
-            Op::Nothing | Op::Refuse(_) => {}
+            Op::Nothing | Op::Reject(_) => {}
         }
     }
 
@@ -116,7 +116,7 @@ impl Queued {
     /// Calls the callback with `result`. A rejected operation always gets its own error.
     pub(crate) fn complete(self, result: Result<(), WalFault>) {
         let result = match self.op {
-            Op::Refuse(fault) => Err(fault),
+            Op::Reject(fault) => Err(fault),
             _ => result,
         };
         if let Some(done) = self.done {
@@ -265,9 +265,9 @@ impl Queue {
 
     /// Returns whether operations are waiting or in progress, and how many times the writer has
     /// completed some.
-    pub(crate) fn pulse(&self) -> Pulse {
+    pub(crate) fn pulse(&self) -> WriterProgress {
         let waiting = lock(&self.waiting);
-        Pulse {
+        WriterProgress {
             waiting: waiting.in_flight || !waiting.ops.is_empty(),
             completed: waiting.completed,
         }

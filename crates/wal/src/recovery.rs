@@ -1,4 +1,4 @@
-//! Reads the log at startup, and refuses to open it if acknowledged records are missing or damaged.
+//! Reads the log at startup, and rejects to open it if acknowledged records are missing or damaged.
 //!
 //! The writer writes batch *n + 1* only after batch *n* was synced. Therefore only the last batch
 //! may be incomplete without a loss, and each later header proves that all earlier batches were
@@ -6,9 +6,9 @@
 //!
 //! | after the incomplete batch | meaning | outcome |
 //! |---|---|---|
-//! | another batch of this segment, or another segment | acknowledged bytes changed | refuse |
+//! | another batch of this segment, or another segment | acknowledged bytes changed | reject |
 //! | nothing; the watermark is at or before the last complete batch | a crash cut a write off | cut |
-//! | nothing; the watermark is after the last complete batch | acknowledged batches are lost | refuse |
+//! | nothing; the watermark is after the last complete batch | acknowledged batches are lost | reject |
 
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 /// The progress of the writer at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pulse {
+pub(crate) struct WriterProgress {
     /// Whether operations wait for the writer or for the disk.
     pub(crate) waiting: bool,
     /// How many times the writer has completed the operations it took.
@@ -22,7 +22,7 @@ pub(crate) struct Stall {
 impl Stall {
     /// Returns for how long nothing has been completed although operations wait. The time counts
     /// from the first call that sees this state.
-    pub(crate) fn look(&mut self, pulse: Pulse, now: Instant) -> Duration {
+    pub(crate) fn look(&mut self, pulse: WriterProgress, now: Instant) -> Duration {
         if !pulse.waiting {
             self.since = None;
             return Duration::ZERO;
@@ -45,7 +45,7 @@ mod tests {
 
     fn seconds(stall: &mut Stall, start: Instant, looks: &[(bool, u64, u64)]) -> Vec<u64> {
         let look = |(waiting, completed, at): &(bool, u64, u64)| {
-            let pulse = Pulse {
+            let pulse = WriterProgress {
                 waiting: *waiting,
                 completed: *completed,
             };

@@ -131,7 +131,7 @@ impl Writer {
         }
         let taken = self.shared.queue.take(self.config.batch_bytes);
         if let Some(fault) = self.shared.fault() {
-            return self.refuse(taken, &fault);
+            return self.reject(taken, &fault);
         }
         if taken.is_empty() && !self.moving {
             return if taken.closing {
@@ -147,7 +147,7 @@ impl Writer {
             }
             Err(fault) => {
                 let fault = self.shared.fail(fault);
-                return self.refuse(taken, &fault);
+                return self.reject(taken, &fault);
             }
         }
         if let Err(fault) = self.tidy() {
@@ -449,7 +449,7 @@ impl Writer {
     }
 
     /// Fails all taken operations with the fault that stopped the log.
-    fn refuse(&mut self, taken: Taken, fault: &WalFault) -> Progress {
+    fn reject(&mut self, taken: Taken, fault: &WalFault) -> Progress {
         let nothing = taken.ops.is_empty();
         for queued in taken.ops {
             queued.complete(Err(fault.clone()));

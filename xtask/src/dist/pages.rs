@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_binary_of_another_version_is_refused() {
+    fn a_binary_of_another_version_is_rejected() {
         check_version(&format!("longhaul {VERSION} (abc)\n")).expect("the same version");
         check_version("longhaul 0.3.0 (d1ca76b6b3ea)\n").expect_err("an earlier one");
     }

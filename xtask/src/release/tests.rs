@@ -140,7 +140,7 @@ fn published_release_is_not_changed() {
 
 #[test]
 fn nothing_is_published_without_all_files_credentials_and_notes() {
-    let refuses = |tools: StandIns, reason: &str| {
+    let rejects = |tools: StandIns, reason: &str| {
         let error = format!("{:#}", publish(&tools).expect_err(reason));
         assert!(error.contains(reason), "{reason} is not in: {error}");
         assert_eq!(tools.take_calls(), [""; 0]);
@@ -148,20 +148,20 @@ fn nothing_is_published_without_all_files_credentials_and_notes() {
     for (name, _) in CREDENTIALS {
         let mut tools = ready();
         tools.set(name, "");
-        refuses(tools, name);
+        rejects(tools, name);
     }
     let images = ARCHITECTURES.map(names::image_file);
     for file in names::assets().into_iter().chain(images) {
         let tools = ready();
         fs::remove_file(tools.path("files").join(&file)).expect("deleted");
-        refuses(tools, &file);
+        rejects(tools, &file);
     }
     let tools = ready();
     tools.write("files/longhaul-0.0.1.tgz", "");
-    refuses(tools, "longhaul-0.0.1.tgz");
+    rejects(tools, "longhaul-0.0.1.tgz");
     let tools = ready();
     tools.write("checkout/CHANGELOG.md", "## 0.1.0\n\n- Old.\n");
-    refuses(tools, "CHANGELOG.md");
+    rejects(tools, "CHANGELOG.md");
 }
 
 #[test]

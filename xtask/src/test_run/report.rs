@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     counts::Counts,
-    verdict::{ExpectedSkips, Verdict},
+    verdict::{ExpectedSkips, PhaseResult},
 };
 
 /// The times that a phase took.
@@ -22,7 +22,7 @@ pub(super) struct Times {
 /// Results of the phases so far.
 pub(super) struct Report {
     started: Instant,
-    phases: Vec<(&'static str, Verdict, Times)>,
+    phases: Vec<(&'static str, PhaseResult, Times)>,
     /// Optional phases that do not run, each with the reason.
     left_out: Vec<(&'static str, String)>,
     /// Phases that needed a failed one.
@@ -40,7 +40,7 @@ impl Report {
     }
 
     /// Prints and records the result of a phase.
-    pub(super) fn add(&mut self, name: &'static str, verdict: Verdict, times: Times) {
+    pub(super) fn add(&mut self, name: &'static str, verdict: PhaseResult, times: Times) {
         if !verdict.tail.is_empty() {
             println!(
                 "\n{name} has failed. Its output ends with:\n{}\n",
@@ -61,7 +61,7 @@ impl Report {
 
     pub(super) fn has_passed(&self) -> bool {
         let mut verdicts = self.phases.iter().map(|(_, verdict, _)| verdict);
-        verdicts.all(Verdict::has_passed)
+        verdicts.all(PhaseResult::has_passed)
     }
 
     /// Returns a phase that has skipped a check which CI would not let it skip.
@@ -157,10 +157,10 @@ mod tests {
             ("rust", &[], true),
         ] {
             let mut report = Report::new(Vec::new());
-            let verdict = Verdict {
+            let verdict = PhaseResult {
                 counts: Counts::ONE_SKIPPED,
                 skips: skips.iter().map(|skip| (*skip).to_owned()).collect(),
-                ..Verdict::default()
+                ..PhaseResult::default()
             };
             report.add(phase, verdict, times(1, 1));
             assert!(report.has_passed());
@@ -174,14 +174,14 @@ mod tests {
     #[test]
     fn summary_has_the_phases_by_time_and_ends_with_all_counts() {
         let mut report = Report::new(vec![("proxies", "nothing has changed".to_owned())]);
-        let passed = Verdict {
+        let passed = PhaseResult {
             counts: Counts::of_check(true),
-            ..Verdict::default()
+            ..PhaseResult::default()
         };
         report.add("format", passed, times(4, 3));
         report.add(
             "build",
-            Verdict::of_error(anyhow::anyhow!("on purpose")),
+            PhaseResult::of_error(anyhow::anyhow!("on purpose")),
             times(67, 125),
         );
         report.add_not_run("rust");

@@ -15,7 +15,7 @@ const TAIL_LINES: usize = 300;
 
 /// The result of one phase.
 #[derive(Debug, Default)]
-pub(super) struct Verdict {
+pub(super) struct PhaseResult {
     pub(super) counts: Counts,
     /// Failed tests, and other reasons why the phase has failed.
     pub(super) failures: Vec<String>,
@@ -48,7 +48,7 @@ impl ExpectedSkips {
     }
 }
 
-impl Verdict {
+impl PhaseResult {
     /// Judges a phase by its counts and its output. With `expected`, every other skip is a failure.
     pub(super) fn of(
         phase: &Phase,
@@ -166,7 +166,7 @@ mod tests {
             .find_map(Counts::from_suite_line)
             .expect("counts");
         let expected = expected.map(ExpectedSkips::parse);
-        let verdict = Verdict::of(&phase, Ok(counts), output, expected.as_ref());
+        let verdict = PhaseResult::of(&phase, Ok(counts), output, expected.as_ref());
         assert_eq!(verdict.has_passed(), verdict.failures.is_empty());
         verdict.failures
     }

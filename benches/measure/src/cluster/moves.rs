@@ -27,7 +27,7 @@ pub(super) struct Moved {
     /// Requested transfers that succeeded.
     moves: u64,
     /// Requested transfers that failed.
-    refused: u64,
+    rejected: u64,
     without: Fared,
     with: Fared,
 }
@@ -35,7 +35,7 @@ pub(super) struct Moved {
 #[derive(Debug, Clone, Copy, Default)]
 struct Moves {
     done: u64,
-    refused: u64,
+    rejected: u64,
 }
 
 pub(super) async fn round(args: &ClusterArgs, nodes: &Nodes) -> anyhow::Result<Moved> {
@@ -61,9 +61,9 @@ async fn move_regularly(args: &ClusterArgs, admin: &mut Connection) -> Moves {
         }
         match leaders::move_on(admin, nth).await {
             Ok(()) => moves.done += 1,
-            Err(refusal) => {
-                eprintln!("a transfer of leadership failed: {refusal:#}");
-                moves.refused += 1;
+            Err(rejection) => {
+                eprintln!("a transfer of leadership failed: {rejection:#}");
+                moves.rejected += 1;
             }
         }
         sleep_until(due.into()).await;
@@ -78,7 +78,7 @@ impl Moved {
             added_p99_ms: rounded(with.latency_ms.p99 - without.latency_ms.p99),
             failed: with.failed(),
             moves: moves.done,
-            refused: moves.refused,
+            rejected: moves.rejected,
             without,
             with,
         }
@@ -104,11 +104,11 @@ impl Round for Moved {
 
 impl Measured for Moved {
     fn rows(&self) -> Rows {
-        let (moves, refused) = (self.moves, self.refused);
+        let (moves, rejected) = (self.moves, self.rejected);
         vec![
             ("  without", self.without.text()),
             ("  with", self.with.text()),
-            ("  moved", format!("{moves} times, {refused} refused")),
+            ("  moved", format!("{moves} times, {rejected} refused")),
         ]
     }
 
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_round_is_clean_if_leadership_moved_and_nothing_failed() {
         let moved = |done, with: Fared| {
-            let moves = Moves { done, refused: 1 };
+            let moves = Moves { done, rejected: 1 };
             Moved::of(moves, Fared::of_test(10.0), with)
         };
         let fine = moved(3, Fared::of_test(25.5));

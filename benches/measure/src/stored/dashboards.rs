@@ -90,7 +90,7 @@ impl Dashboards {
         let answer = timeout(self.timeout, self.api.get::<Value>(&path, parameters)).await;
         let outcome = match answer {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(refused)) => Err(Failure::of_kind(format!("{kind}: {refused}"))),
+            Ok(Err(rejected)) => Err(Failure::of_kind(format!("{kind}: {rejected}"))),
             Err(_) => Err(Failure::of_kind(format!("{kind}: timeout"))),
         };
         (kind, outcome)

@@ -1,14 +1,14 @@
 //! Two partitions, with clients and workers that send arbitrary messages. Each step of an input is a byte that chooses
 //! the kind of step, followed by its arguments, such as the message of a call.
 
-use longhaul_engine::batch::{self, Verdict, take_batch};
+use longhaul_engine::batch::{self, BatchDecision, take_batch};
 use longhaul_engine::command::{Batch, CompleteTurn, DueOperation, DueTimer};
 use longhaul_engine::dispatch::{Turn, committed_history, take_turn, turn_ready};
 use longhaul_engine::effects::Outcome;
 use longhaul_engine::history::{Frames, event};
 use longhaul_engine::mem::MemTables;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{self, Answer, decide};
+use longhaul_engine::turn::{self, TurnResponse, decide};
 use longhaul_engine::{Command, InstanceKey, Tables, apply, invariants, outstanding};
 use longhaul_frontend::fuzzing::{Asked, Surroundings, calls, read};
 use longhaul_partition::ActivityResult;
@@ -278,12 +278,12 @@ impl World {
         }
     }
 
-    fn decided(&mut self, turn: &Turn, answer: Answer) -> CompleteTurn {
+    fn decided(&mut self, turn: &Turn, answer: TurnResponse) -> CompleteTurn {
         let (now, ids) = (self.around.now, &mut self.around.ids);
         decide(&turn.context, answer, now, &mut || fresh(ids))
     }
 
-    /// Commits the turn that a client has computed, unless the engine refuses it.
+    /// Commits the turn that a client has computed, unless the engine rejects it.
     fn adopt_turn(&mut self, taken: Option<Turn>, message: &[u8]) {
         let call = call("CompleteOrchestrationWorkItem");
         let asked = read(call, &with_token(message, COMPUTED_TOKEN), &mut self.around);
@@ -363,7 +363,7 @@ impl World {
         if let (Some(taken), Ok(Asked::Batch(answer))) = (taken, asked) {
             let (now, ids) = (self.around.now, &mut self.around.ids);
             let verdict = batch::decide(&taken.context, answer, now, &mut || fresh(ids));
-            if let Verdict::Commit(complete) = verdict {
+            if let BatchDecision::Commit(complete) = verdict {
                 self.apply(self.home(&complete.key), Command::CompleteBatch(complete));
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_partition::fuzzing::PartialCompletion;
 use longhaul_types::limits::PARTIAL_COMPLETION_BYTES_MAX;
 
@@ -11,7 +11,7 @@ use crate::input::Input;
 pub(crate) fn run(input: &[u8]) {
     let mut input = Input::new(input);
     let mut parts = PartialCompletion::default();
-    let mut expected: BTreeMap<i32, (usize, Answer)> = BTreeMap::new();
+    let mut expected: BTreeMap<i32, (usize, TurnResponse)> = BTreeMap::new();
     while !input.is_empty() {
         let index = i32::from_le_bytes(input.u32().to_le_bytes());
         let index = if input.flag() { index } else { index % 4 };
@@ -33,21 +33,21 @@ pub(crate) fn run(input: &[u8]) {
 }
 
 /// Returns the parts joined in the order of their numbers: the actions of all, and the other fields of the first.
-fn joined(parts: &BTreeMap<i32, (usize, Answer)>) -> Option<Answer> {
+fn joined(parts: &BTreeMap<i32, (usize, TurnResponse)>) -> Option<TurnResponse> {
     let (_, first) = parts.values().next()?;
     let actions = parts.values().flat_map(|(_, part)| part.actions.clone());
-    Some(Answer {
+    Some(TurnResponse {
         actions: actions.collect(),
         ..first.clone()
     })
 }
 
-fn part(input: &mut Input<'_>) -> Answer {
+fn part(input: &mut Input<'_>) -> TurnResponse {
     let actions = (0..input.below(3)).map(|_| Decided {
         id: i32::from(input.u8()),
-        action: Action::Refused(String::new()),
+        action: Action::Rejected(String::new()),
     });
-    Answer {
+    TurnResponse {
         actions: actions.collect(),
         custom_status: input.flag().then(|| "here".into()),
         trace: None,

@@ -9,7 +9,7 @@ use longhaul_types::{HubId, HubName, Timestamp};
 use tonic::{Code, Status};
 
 /// Maximum length of an error message, because it travels in a header, and is read by users.
-const REFUSAL_CHARS_MAX: usize = 700;
+const REJECTION_CHARS_MAX: usize = 700;
 
 /// The time of all requests.
 const NOW: Timestamp = Timestamp {
@@ -65,7 +65,7 @@ fn is_told_in_a_few_words(status: &Status) {
     ];
     assert!(expected.contains(&status.code()), "{status:?}");
     let chars = status.message().chars().count();
-    assert!((1..=REFUSAL_CHARS_MAX).contains(&chars), "{status:?}");
+    assert!((1..=REJECTION_CHARS_MAX).contains(&chars), "{status:?}");
 }
 
 fn come_back_from_the_log(commands: Vec<Command>) {

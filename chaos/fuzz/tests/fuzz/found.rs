@@ -4,8 +4,8 @@ use longhaul_fuzz::target;
 
 use crate::replay::check;
 
-/// A forged record with the highest possible index. The index after it overflowed. The log now refuses to open, see
-/// `an_index_that_no_entry_can_have_is_refused` in its own tests.
+/// A forged record with the highest possible index. The index after it overflowed. The log now rejects to open, see
+/// `an_index_that_no_entry_can_have_is_rejected` in its own tests.
 #[test]
 fn wal_entry_with_the_highest_index() {
     let mut input = vec![0, 0, 1, 1, 7];

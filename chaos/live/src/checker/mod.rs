@@ -40,7 +40,9 @@ pub const PROMISES: [Promise; 24] = [
     promise("all work that clients began ends in time", |record| {
         record.unfinished.clone()
     }),
-    promise("no valid call is refused", |record| record.refusals.clone()),
+    promise("no valid call is refused", |record| {
+        record.rejections.clone()
+    }),
     promise(
         "reads see every start that was acknowledged before",
         |record| record.stale_reads.clone(),

@@ -306,7 +306,7 @@ fn what_the_run_noticed_itself_is_passed_on() {
         ["all work that clients began ends in time"]
     );
     assert_eq!(
-        after(|record| record.refusals.push("INTERNAL".into())),
+        after(|record| record.rejections.push("INTERNAL".into())),
         ["no valid call is refused"]
     );
     assert_eq!(

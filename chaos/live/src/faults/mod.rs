@@ -43,7 +43,7 @@ pub struct Fault {
     pub what: &'static str,
     /// Requirements on the lab and the machine.
     pub needs: Needs,
-    /// Codes with which calls may be refused while it lasts.
+    /// Codes with which calls may be rejected while it lasts.
     pub tolerates: &'static [Code],
     /// Whether SDKs must hide it from their callers, if there are other nodes to connect to.
     pub hidden: bool,
@@ -150,7 +150,7 @@ pub const FAULTS: [Fault; 22] = [
 type Strike = for<'a> fn(&'a mut FaultContext) -> BoxFuture<'a, Result<Round>>;
 
 impl Fault {
-    /// Creates a fault that hits nodes and needs nothing special. Callers may notice it, but no call is refused, and
+    /// Creates a fault that hits nodes and needs nothing special. Callers may notice it, but no call is rejected, and
     /// every promise is kept.
     const fn of_nodes(id: &'static str, what: &'static str, round: Strike) -> Self {
         Self {
@@ -172,8 +172,8 @@ impl Fault {
         self
     }
 
-    const fn tolerating(mut self, refusals: &'static [Code]) -> Self {
-        self.tolerates = refusals;
+    const fn tolerating(mut self, rejections: &'static [Code]) -> Self {
+        self.tolerates = rejections;
         self
     }
 

@@ -10,7 +10,7 @@ pub(super) const FAULT: Fault = Fault::of_nodes("W3", "repeated completions", |c
 })
 .of_workers();
 
-use crate::repeating::{ANSWERED_AGAIN, REFUSED};
+use crate::repeating::{ANSWERED_AGAIN, REJECTED};
 
 const ANSWERS: usize = 20;
 const COMES_WITHIN: std::time::Duration = std::time::Duration::from_secs(60);
@@ -34,6 +34,6 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
     let newest = context.workers.count() - 1;
     context.workers.kill(newest)?;
     let log = context.workers.log();
-    anyhow::ensure!(!log.contains(REFUSED), "{log}");
+    anyhow::ensure!(!log.contains(REJECTED), "{log}");
     Ok(context.over(began, vec![], format!("{ANSWERS} activities or more")))
 }

@@ -30,7 +30,7 @@ pub enum Attempt<T> {
     /// It may or may not have been applied, and SDKs return the error to their caller.
     InDoubt(String),
     /// The server reports that it was not applied.
-    Refused(Code, String),
+    Rejected(Code, String),
 }
 
 /// Errors of all clients of a workload.
@@ -125,7 +125,7 @@ impl Caller {
     /// Makes a call until there is a response, as a program does that must not give up.
     ///
     /// # Errors
-    /// If the call is refused, or has no response in time.
+    /// If the call is rejected, or has no response in time.
     pub async fn insist<T, F>(
         &self,
         within: Duration,
@@ -138,10 +138,10 @@ impl Caller {
         loop {
             match self.call(&call).await {
                 Attempt::Answered(answer) => return Ok(answer),
-                Attempt::Refused(code, why) if !self.tolerates.contains(&code) => {
-                    return Err(Insisted::Refused(code, why));
+                Attempt::Rejected(code, why) if !self.tolerates.contains(&code) => {
+                    return Err(Insisted::Rejected(code, why));
                 }
-                Attempt::Refused(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
+                Attempt::Rejected(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
                     if Instant::now() > deadline {
                         return Err(Insisted::Unanswered(why));
                     }
@@ -167,7 +167,7 @@ impl Caller {
         match &outcome {
             Attempt::Answered(_) => {}
             Attempt::Unavailable(what) | Attempt::InDoubt(what) => self.errors.lock().show(what),
-            Attempt::Refused(code, _) => self.errors.lock().show(&format!("{code:?}")),
+            Attempt::Rejected(code, _) => self.errors.lock().show(&format!("{code:?}")),
         }
         outcome
     }
@@ -176,8 +176,8 @@ impl Caller {
 /// Why a call failed although it was repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Insisted {
-    /// The server refused it.
-    Refused(Code, String),
+    /// The server rejected it.
+    Rejected(Code, String),
     /// There was no response in time.
     Unanswered(String),
 }
@@ -194,7 +194,7 @@ fn judged<T>(error: &CallError) -> Attempt<T> {
         | Code::Cancelled
         | Code::DeadlineExceeded
         | Code::Aborted => Attempt::InDoubt(format!("{what}: {}", error.message)),
-        code => Attempt::Refused(code, error.message.clone()),
+        code => Attempt::Rejected(code, error.message.clone()),
     }
 }
 
@@ -241,7 +241,7 @@ mod tests {
             );
         }
         for code in [Code::ResourceExhausted, Code::AlreadyExists, Code::NotFound] {
-            assert_eq!(judge(code, "no"), Attempt::Refused(code, "no".to_owned()));
+            assert_eq!(judge(code, "no"), Attempt::Rejected(code, "no".to_owned()));
         }
     }
 }

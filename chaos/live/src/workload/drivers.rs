@@ -172,11 +172,11 @@ async fn look_at_history(shared: &Shared, reader: &Caller, id: &str) {
             instance_id: id.to_owned(),
             history,
         }),
-        Attempt::Refused(Code::NotFound, _) => {
+        Attempt::Rejected(Code::NotFound, _) => {
             let stale = format!("{id} is acknowledged, but has no history");
             shared.seen.lock().stale_reads.push(stale);
         }
-        Attempt::Refused(..) | Attempt::Unavailable(_) | Attempt::InDoubt(_) => {}
+        Attempt::Rejected(..) | Attempt::Unavailable(_) | Attempt::InDoubt(_) => {}
     }
 }
 

@@ -106,8 +106,8 @@ pub(super) async fn raise(
             })
             .await;
         let acknowledged = matches!(outcome, Attempt::Answered(()));
-        let refused = matches!(outcome, Attempt::Refused(..));
-        if !refused {
+        let rejected = matches!(outcome, Attempt::Rejected(..));
+        if !rejected {
             shared.seen.lock().raised.push(Raised {
                 instance_id: id.to_owned(),
                 event,
@@ -117,14 +117,14 @@ pub(super) async fn raise(
         match client.counted(attempt, outcome) {
             Attempt::Answered(()) => return true,
             // An attempt without a response has ended the counter.
-            Attempt::Refused(Code::FailedPrecondition, _) if number.is_none() && attempt > 1 => {
+            Attempt::Rejected(Code::FailedPrecondition, _) if number.is_none() && attempt > 1 => {
                 return false;
             }
-            Attempt::Refused(code, why) if !shared.tolerates.contains(&code) => {
-                shared.note(&format!("event to {id}"), &Insisted::Refused(code, why));
+            Attempt::Rejected(code, why) if !shared.tolerates.contains(&code) => {
+                shared.note(&format!("event to {id}"), &Insisted::Rejected(code, why));
                 return false;
             }
-            Attempt::Refused(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
+            Attempt::Rejected(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
                 if Instant::now() > deadline {
                     let what = format!("event to {id}");
                     shared.note(&what, &Insisted::Unanswered(why));

@@ -46,7 +46,7 @@ pub async fn gather(shared: &Shared, nodes: usize, workers: &Workers) -> Result<
         entities,
         sightings: seen.sightings,
         stale_reads: seen.stale_reads,
-        refusals: seen.refusals,
+        rejections: seen.rejections,
         unfinished: seen.unfinished,
         has_one_node: nodes == 1,
         has_computed_turns: workers.compute_turns(),
@@ -157,7 +157,7 @@ impl Reader<'_> {
     {
         match self.client.insist(self.shared.ends_within, call).await {
             Ok(answer) => Ok(Some(answer)),
-            Err(Insisted::Refused(Code::NotFound, _)) => Ok(None),
+            Err(Insisted::Rejected(Code::NotFound, _)) => Ok(None),
             Err(failure) => Err(anyhow!("cannot read the final states: {failure:?}")),
         }
     }

@@ -63,7 +63,7 @@ pub struct Shared {
     pub size: Size,
     /// How long its work may take after all faults have ended.
     pub ends_within: Duration,
-    /// Codes with which calls may be refused, because the fault explains it.
+    /// Codes with which calls may be rejected, because the fault explains it.
     pub tolerates: &'static [Code],
     /// The beginning, from which all times are counted.
     pub began: Instant,
@@ -96,8 +96,8 @@ pub struct Seen {
     pub sightings: Vec<Sighting>,
     /// Reads that missed an acknowledged start.
     pub stale_reads: Vec<String>,
-    /// Refusals of calls that the fault does not explain.
-    pub refusals: Vec<String>,
+    /// Rejections of calls that the fault does not explain.
+    pub rejections: Vec<String>,
     /// Work that did not end in time.
     pub unfinished: Vec<String>,
 }
@@ -130,7 +130,9 @@ impl Shared {
     fn note(&self, what: &str, failure: &Insisted) {
         let mut seen = self.seen.lock();
         match failure {
-            Insisted::Refused(code, why) => seen.refusals.push(format!("{what}: {code:?}: {why}")),
+            Insisted::Rejected(code, why) => {
+                seen.rejections.push(format!("{what}: {code:?}: {why}"))
+            }
             Insisted::Unanswered(why) => seen.unfinished.push(format!("{what}: {why}")),
         }
     }

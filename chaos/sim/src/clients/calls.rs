@@ -13,7 +13,7 @@ use tonic::Code;
 use crate::frontend::{Stub, with_execution};
 use crate::history::to_wire;
 use crate::orchestrations;
-use crate::trace_event::{Answer, Request};
+use crate::trace_event::{ClientResponse, Request};
 
 /// The statuses of the instances that a start may replace; `None` for the server's default.
 pub(super) type Reuse = Option<&'static [Status]>;
@@ -22,19 +22,25 @@ pub(super) type Reuse = Option<&'static [Status]>;
 const PERHAPS_DONE: [&str; 2] = ["the outcome is unknown", "the call takes effect"];
 
 /// Sends a request once.
-pub(super) async fn send(stub: Stub, request: Request, reuse: Reuse) -> Answer {
+pub(super) async fn send(stub: Stub, request: Request, reuse: Reuse) -> ClientResponse {
     let sent = Box::pin(try_send(stub, request, reuse)).await;
     sent.unwrap_or_else(|error| match error.code() {
-        Code::NotFound => Answer::NotFound,
-        Code::AlreadyExists => Answer::Exists,
-        Code::FailedPrecondition if error.message().contains("was not raised") => Answer::Ended,
-        Code::Unknown | Code::Internal => Answer::Unknown,
-        _ if PERHAPS_DONE.iter().any(|it| error.message().contains(it)) => Answer::Unknown,
-        _ => Answer::NotDone,
+        Code::NotFound => ClientResponse::NotFound,
+        Code::AlreadyExists => ClientResponse::Exists,
+        Code::FailedPrecondition if error.message().contains("was not raised") => {
+            ClientResponse::Ended
+        }
+        Code::Unknown | Code::Internal => ClientResponse::Unknown,
+        _ if PERHAPS_DONE.iter().any(|it| error.message().contains(it)) => ClientResponse::Unknown,
+        _ => ClientResponse::NotDone,
     })
 }
 
-async fn try_send(mut stub: Stub, request: Request, reuse: Reuse) -> Result<Answer, tonic::Status> {
+async fn try_send(
+    mut stub: Stub,
+    request: Request,
+    reuse: Reuse,
+) -> Result<ClientResponse, tonic::Status> {
     let instance_id = request.instance().to_owned();
     match request {
         Request::Start {
@@ -117,10 +123,10 @@ async fn try_send(mut stub: Stub, request: Request, reuse: Reuse) -> Result<Answ
             stub.signal_entity(request).await?;
         }
     }
-    Ok(Answer::Done)
+    Ok(ClientResponse::Done)
 }
 
-async fn force(mut stub: Stub, instance: String) -> Result<Answer, tonic::Status> {
+async fn force(mut stub: Stub, instance: String) -> Result<ClientResponse, tonic::Status> {
     let request = SkipGracefulOrchestrationTerminationsRequest {
         instance_batch: Some(InstanceBatch {
             instance_ids: vec![instance],
@@ -130,13 +136,13 @@ async fn force(mut stub: Stub, instance: String) -> Result<Answer, tonic::Status
     let response = stub.skip_graceful_orchestration_terminations(request);
     let left = response.await?.into_inner().unterminated_instance_ids;
     Ok(if left.is_empty() {
-        Answer::Done
+        ClientResponse::Done
     } else {
-        Answer::NotDone
+        ClientResponse::NotDone
     })
 }
 
-async fn purge(mut stub: Stub, instance: String) -> Result<Answer, tonic::Status> {
+async fn purge(mut stub: Stub, instance: String) -> Result<ClientResponse, tonic::Status> {
     let request = PurgeInstancesRequest {
         is_orchestration: !instance.starts_with('@'),
         request: Some(Purged::InstanceId(instance)),
@@ -144,8 +150,8 @@ async fn purge(mut stub: Stub, instance: String) -> Result<Answer, tonic::Status
     };
     let response = stub.purge_instances(request).await?.into_inner();
     Ok(if response.deleted_instance_count > 0 {
-        Answer::Done
+        ClientResponse::Done
     } else {
-        Answer::NotFound
+        ClientResponse::NotFound
     })
 }

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::Client;
 use crate::sabotage::Sabotage;
 use crate::script_progress::Progress;
-use crate::trace_event::{Answer, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, TraceEvent};
 use crate::world::{HUB, World};
 
 impl Client {
@@ -23,7 +23,7 @@ impl Client {
                 execution: self.fresh_execution(),
                 input: input.to_owned(),
             };
-            if self.call(request).await != Answer::Done {
+            if self.call(request).await != ClientResponse::Done {
                 self.pause(1, 300).await;
             }
         }
@@ -38,7 +38,7 @@ impl Client {
                 execution: self.fresh_execution(),
                 input: input.to_owned(),
             };
-            if self.call(request).await == Answer::Done {
+            if self.call(request).await == ClientResponse::Done {
                 progress.steps += 1;
                 self.save(progress);
             } else {
@@ -60,13 +60,13 @@ impl Client {
         };
         loop {
             match self.call(request.clone()).await {
-                Answer::Done | Answer::NotFound => return,
+                ClientResponse::Done | ClientResponse::NotFound => return,
                 _ => self.pause(50, 500).await,
             }
         }
     }
 
-    /// Requests a forced termination once. It may be refused, because the instance may be in a critical section.
+    /// Requests a forced termination once. It may be rejected, because the instance may be in a critical section.
     pub(super) async fn force(&mut self) {
         let request = Request::Force {
             instance: self.story.instance.clone(),

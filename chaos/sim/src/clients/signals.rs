@@ -10,7 +10,7 @@ use crate::entities;
 use crate::plan::OrchestrationStep;
 use crate::replay::entities::guid;
 use crate::script_progress::Progress;
-use crate::trace_event::{Answer, Request, Said};
+use crate::trace_event::{ClientResponse, Request, Said};
 
 /// Percentage of signals that are sent once more after they were acknowledged, as a transport does that lost the
 /// response.
@@ -84,7 +84,7 @@ impl Client {
             };
             again = true;
             match self.call(request).await {
-                Answer::Done => wanted -= 1,
+                ClientResponse::Done => wanted -= 1,
                 _ => self.pause(1, 300).await,
             }
         }

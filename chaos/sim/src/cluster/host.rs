@@ -68,7 +68,7 @@ pub(crate) enum State {
     /// Starting or running.
     Well,
     /// It could not start.
-    Refused(String),
+    Rejected(String),
     /// It gave up because of a fault.
     Faulty(String),
     /// It has stopped gracefully.
@@ -239,7 +239,7 @@ impl Running {
             return State::Stopped;
         }
         match &*self.boot.borrow() {
-            Boot::Failed(reason) => State::Refused(reason.clone()),
+            Boot::Failed(reason) => State::Rejected(reason.clone()),
             _ => State::Well,
         }
     }

@@ -75,7 +75,7 @@ impl Simulation {
         self.end_fault(long, &cut);
         self.run_until(origin + long.heals, Self::resume_task_queues);
         self.world.heal();
-        // As after a deployment: this worker refuses nothing.
+        // As after a deployment: this worker rejects nothing.
         self.employ_anywhere();
     }
 
@@ -134,7 +134,7 @@ impl Simulation {
                 self.world.count("node down for minutes");
             }
             // The workers do that.
-            LongFault::FrozenWorker | LongFault::Refusals => {}
+            LongFault::FrozenWorker | LongFault::Rejections => {}
         }
         vec![]
     }
@@ -154,7 +154,7 @@ impl Simulation {
                     self.slow_disk(host, 0);
                 }
             }
-            LongFault::FrozenWorker | LongFault::Refusals | LongFault::Outage => {}
+            LongFault::FrozenWorker | LongFault::Rejections | LongFault::Outage => {}
         }
     }
 

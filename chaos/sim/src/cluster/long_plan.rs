@@ -44,7 +44,7 @@ pub enum LongFault {
     /// Task queues are changed, paused and resumed.
     Changes,
     /// Workers give some items back, every time.
-    Refusals,
+    Rejections,
     /// Syncs take so long that the log counts as stalled.
     StalledDisk,
     /// Links lose every second notice of work.
@@ -59,7 +59,7 @@ impl LongFault {
         Self::SlowDisk,
         Self::FrozenWorker,
         Self::Changes,
-        Self::Refusals,
+        Self::Rejections,
         Self::StalledDisk,
         Self::LostNotices,
         Self::Outage,
@@ -217,7 +217,7 @@ fn workers(long: &LongPlan, nodes: u64, rng: &mut Rng) -> Vec<(HostId, WorkerPla
     let all_names = || ORCHESTRATIONS.into_iter().chain(ACTIVITIES);
     let first = WorkerPlan {
         names: rng.percent(50).then(|| all_names().collect()),
-        refuses: true,
+        rejects: true,
         freezes_for: freezes.then(|| long.ends - long.begins),
         ..WorkerPlan::default()
     };
@@ -238,7 +238,7 @@ fn workers(long: &LongPlan, nodes: u64, rng: &mut Rng) -> Vec<(HostId, WorkerPla
         };
         let plan = WorkerPlan {
             names: (!names.is_empty()).then_some(names),
-            refuses: rng.percent(60),
+            rejects: rng.percent(60),
             // So the first one gets the turn at which it freezes.
             starts_after: Duration::from_secs(if freezes { 12 } else { 0 }),
             ..WorkerPlan::default()
@@ -297,12 +297,12 @@ impl Scripts {
             scripts.add_single(long.begins + rng.millis(16_000, 45_000), rng);
             return scripts;
         }
-        if long.fault == LongFault::Refusals || rng.percent(10) {
+        if long.fault == LongFault::Rejections || rng.percent(10) {
             for _ in 0..rng.between(1, 3) {
-                let quirk = Quirk::Refused(WorkKind::Orchestration);
+                let quirk = Quirk::Rejected(WorkKind::Orchestration);
                 scripts.add("job:1", Duration::ZERO, Some(quirk));
             }
-            let quirk = Quirk::Refused(WorkKind::Activity);
+            let quirk = Quirk::Rejected(WorkKind::Activity);
             scripts.add(rng.pick(&["seq:1", "pay:1"]), Duration::ZERO, Some(quirk));
         }
         scripts.add_burst(long.fault, Duration::ZERO, rng);
@@ -325,7 +325,7 @@ impl Scripts {
 
     /// Adds more work for some task queues than their limits let through.
     fn add_burst(&mut self, fault: LongFault, at: Duration, rng: &mut Rng) {
-        if fault == LongFault::Refusals || rng.percent(40) {
+        if fault == LongFault::Rejections || rng.percent(40) {
             let suspended_percent = rng.pick(&[0, 0, 40]);
             for _ in 0..rng.between(5, 9) {
                 let quirk = rng.percent(suspended_percent).then_some(Quirk::Suspended);

@@ -35,7 +35,7 @@ use crate::rng::Rng;
 /// Maximum number of links that wait to be accepted by a node, for each class.
 const LINKS_WAITING: usize = 16;
 
-/// How long it takes until a link is refused, as with the backoff of real ones.
+/// How long it takes until a link is rejected, as with the backoff of real ones.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Maximum number of frames in transit in one direction of a link.

@@ -305,8 +305,8 @@ impl Simulation {
                 self.world.note(TraceEvent::Fault { reason, excused });
                 self.end(number, Ending::PowerLost);
             }
-            State::Refused(reason) => {
-                self.world.note(TraceEvent::Refused { reason, excused });
+            State::Rejected(reason) => {
+                self.world.note(TraceEvent::Rejected { reason, excused });
                 self.end(number, Ending::PowerLost);
             }
         }

@@ -55,10 +55,10 @@ fn run(seed: u64, limits: &[u32], sabotage: Sabotage, echo: bool) -> Outcome {
     let mut rng = Rng::new(seed, "tenants");
     let (plan, work) = long_plan::of(seed);
     let nodes = rng.pick(&[1, 3, 3]);
-    let has_refusals = seed % 3 == 2;
+    let has_rejections = seed % 3 == 2;
     let old_arrives = Duration::from_secs(rng.pick(&[0, 4]));
     let new_arrives = old_arrives + rng.millis(22_000, 30_000);
-    let scripts = Scripts::of(has_refusals, [old_arrives, new_arrives], &mut rng);
+    let scripts = Scripts::of(has_rejections, [old_arrives, new_arrives], &mut rng);
 
     let mut steps = workers([old_arrives, new_arrives], nodes, &mut rng);
     if rng.percent(50) {
@@ -70,9 +70,9 @@ fn run(seed: u64, limits: &[u32], sabotage: Sabotage, echo: bool) -> Outcome {
         steps.push((old_arrives + RESUMES_AFTER, Step::Pause(false)));
     }
     steps.sort_by_key(|(at, _)| *at);
-    let ends = new_arrives + Duration::from_secs(if has_refusals { 100 } else { 40 });
+    let ends = new_arrives + Duration::from_secs(if has_rejections { 100 } else { 40 });
     let long = LongPlan {
-        fault: LongFault::Refusals,
+        fault: LongFault::Rejections,
         host: HostId(1),
         begins: Duration::ZERO,
         ends,
@@ -116,7 +116,7 @@ fn task_queue(instances: u32) -> Definition {
 /// Returns the arrivals of an old worker, and of a new one that replaces it or joins it.
 fn workers(arrivals: [Duration; 2], nodes: u64, rng: &mut Rng) -> Vec<(Duration, Step)> {
     let old = WorkerPlan {
-        refuses: true,
+        rejects: true,
         stops_after: rng.percent(60).then(|| arrivals[1] - arrivals[0]),
         slots: Some(SLOTS),
         ..WorkerPlan::default()
@@ -137,17 +137,21 @@ struct Scripts {
 }
 
 impl Scripts {
-    fn of(has_refusals: bool, [old, new]: [Duration; 2], rng: &mut Rng) -> Self {
+    fn of(has_rejections: bool, [old, new]: [Duration; 2], rng: &mut Rng) -> Self {
         let mut scripts = Self::default();
-        if has_refusals {
+        if has_rejections {
             // The first tenant stays at its limit, so its items must not hide those of the second.
             scripts.add("acme", Duration::ZERO, &["stay:1"; 8]);
             scripts.add("zeta", Duration::from_secs(2), &["seq:1"; 4]);
-            let refused = Quirk::Refused(WorkKind::Orchestration);
-            let instances = scripts.all.iter().map(|it| (it.instance.clone(), refused));
+            let rejected = Quirk::Rejected(WorkKind::Orchestration);
+            let instances = scripts.all.iter().map(|it| (it.instance.clone(), rejected));
             scripts.quirks = instances.collect();
         }
-        for number in 0..if has_refusals { 2 } else { rng.between(6, 14) } {
+        for number in 0..if has_rejections {
+            2
+        } else {
+            rng.between(6, 14)
+        } {
             let sleeps = format!("timers:1:{}", rng.between(8_000, 45_000));
             let first = rng.pick(&[&*sleeps, &*sleeps, "seq:1"]);
             let inputs = [first, rng.pick(&[&*sleeps, "seq:1"]), "seq:1"];

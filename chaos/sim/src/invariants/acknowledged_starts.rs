@@ -1,5 +1,5 @@
 //! An instance whose start was acknowledged exists until it is purged. It has the input of its start, and is the
-//! execution that was started unless a later one replaced it. A start that was refused for certain never appears, and
+//! execution that was started unless a later one replaced it. A start that was rejected for certain never appears, and
 //! repeating a start is no conflict. An instance that has ended does not change. Restarts and rewinds count as starts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use longhaul_types::Timestamp;
 
 use super::Invariant;
-use crate::trace_event::{Answer, Request, TraceEvent, View};
+use crate::trace_event::{ClientResponse, Request, TraceEvent, View};
 
 #[derive(Default)]
 pub(super) struct AcknowledgedStarts {
     instances: BTreeMap<String, Starts>,
-    /// Executions whose last attempt was refused for certain, and that no other attempt can have started.
-    refused: BTreeSet<String>,
+    /// Executions whose last attempt was rejected for certain, and that no other attempt can have started.
+    rejected: BTreeSet<String>,
     inputs: BTreeMap<String, String>,
     /// Calls to instances whose start had been acknowledged before the call.
     known: BTreeSet<u64>,
@@ -45,64 +45,69 @@ impl AcknowledgedStarts {
         let starts = self.instances.entry(instance.to_owned()).or_default();
         *starts.open.entry(execution.to_owned()).or_default() += 1;
         starts.possible.insert(execution.to_owned());
-        self.refused.remove(execution);
+        self.rejected.remove(execution);
         self.inputs.insert(execution.to_owned(), input.to_owned());
     }
 
-    fn purged(&mut self, instance: &str, answer: Answer) {
+    fn purged(&mut self, instance: &str, answer: ClientResponse) {
         let Some(starts) = self.instances.get_mut(instance) else {
             return;
         };
-        if matches!(answer, Answer::Done | Answer::NotFound) {
+        if matches!(answer, ClientResponse::Done | ClientResponse::NotFound) {
             let still_open = |execution: &String| starts.open.get(execution) > Some(&0);
             starts.possible.retain(still_open);
         }
     }
 
-    fn answered(&mut self, instance: &str, execution: &str, answer: Answer) -> Result<(), String> {
+    fn answered(
+        &mut self,
+        instance: &str,
+        execution: &str,
+        answer: ClientResponse,
+    ) -> Result<(), String> {
         let starts = self.instances.entry(instance.to_owned()).or_default();
-        let sure = answer != Answer::Unknown;
+        let sure = answer != ClientResponse::Unknown;
         if sure && let Some(open) = starts.open.get_mut(execution) {
             *open -= 1;
         }
         let open = starts.open.get(execution).is_some_and(|it| *it > 0);
         match answer {
-            Answer::Done => {
+            ClientResponse::Done => {
                 starts.acknowledged = true;
                 starts.purged = false;
                 // An attempt without a response may replace this execution later, or may have done so already.
                 let still_open = starts.open.iter().filter(|(_, open)| **open > 0);
                 starts.possible = still_open.map(|(execution, _)| execution.clone()).collect();
                 starts.possible.insert(execution.to_owned());
-                self.refused.remove(execution);
+                self.rejected.remove(execution);
             }
-            Answer::Exists if starts.open.len() == 1 => {
+            ClientResponse::Exists if starts.open.len() == 1 => {
                 return Err(format!(
                     "a start of {instance} was refused as a conflict, but only {execution} was ever started"
                 ));
             }
-            Answer::NotDone | Answer::Exists if !open => {
+            ClientResponse::NotDone | ClientResponse::Exists if !open => {
                 if starts.possible.len() > 1 || !starts.acknowledged {
                     starts.possible.remove(execution);
                 }
                 if !starts.possible.contains(execution) {
-                    self.refused.insert(execution.to_owned());
+                    self.rejected.insert(execution.to_owned());
                 }
             }
-            Answer::NotFound if !starts.purged => {
+            ClientResponse::NotFound if !starts.purged => {
                 return Err(format!("a start of {instance} found no instance"));
             }
-            Answer::NotFound
-            | Answer::Ended
-            | Answer::NotDone
-            | Answer::Exists
-            | Answer::Unknown => {}
+            ClientResponse::NotFound
+            | ClientResponse::Ended
+            | ClientResponse::NotDone
+            | ClientResponse::Exists
+            | ClientResponse::Unknown => {}
         }
         Ok(())
     }
 
     fn seen(&mut self, instance: &str, view: &View) -> Result<(), String> {
-        if self.refused.contains(&view.execution) {
+        if self.rejected.contains(&view.execution) {
             return Err(format!(
                 "{instance} is execution {}, whose start was refused",
                 view.execution
@@ -195,7 +200,7 @@ impl Invariant for AcknowledgedStarts {
             TraceEvent::Answered {
                 call,
                 request,
-                answer: Answer::NotFound,
+                answer: ClientResponse::NotFound,
             } if self.known.contains(call) && self.is_acknowledged(request.instance()) => {
                 Err(format!("{request:?} found no instance"))
             }

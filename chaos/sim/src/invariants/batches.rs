@@ -9,7 +9,7 @@ use longhaul_types::Timestamp;
 use super::Invariant;
 use crate::history::Operation;
 use crate::plan::Plan;
-use crate::trace_event::{Answer, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, TraceEvent};
 
 pub(super) struct Batches {
     /// Whether there is one node only. Then a call without a response has ended by the time a later call gets one.
@@ -196,7 +196,7 @@ impl Invariant for Batches {
             }
             TraceEvent::Answered {
                 request: Request::Purge { instance },
-                answer: Answer::Done | Answer::NotFound,
+                answer: ClientResponse::Done | ClientResponse::NotFound,
                 ..
             } => {
                 let left = self.purging.remove(instance).unwrap_or(1) - 1;

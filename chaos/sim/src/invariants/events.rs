@@ -1,5 +1,5 @@
 //! Events arrive at most once, and in the order of their sender. All that were acknowledged arrive, and none that was
-//! refused for certain. An event whose call had no outcome may or may not arrive.
+//! rejected for certain. An event whose call had no outcome may or may not arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use longhaul_types::Timestamp;
 use super::Invariant;
 use crate::orchestrations::LAST;
 use crate::plan::Plan;
-use crate::trace_event::{Answer, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, TraceEvent};
 
 pub(super) struct Events {
     /// Whether there is one node only. Then a call without a response has ended by the time the next one is made.
@@ -21,7 +21,7 @@ pub(super) struct Events {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Sent {
-    Refused,
+    Rejected,
     Perhaps,
     Surely,
 }
@@ -71,7 +71,7 @@ impl Events {
                 let payload = format!("{sender}/{number}");
                 let sent = self.sent.get(&(instance.to_owned(), payload.clone()));
                 let told = self.told.contains_key(*sender);
-                if !told && sent.is_none_or(|sent| *sent == Sent::Refused) {
+                if !told && sent.is_none_or(|sent| *sent == Sent::Rejected) {
                     return Err(format!("{instance} heard {payload}, which was not sent"));
                 }
             }
@@ -131,12 +131,12 @@ impl Invariant for Events {
             } => {
                 let key = (instance.clone(), payload.clone());
                 match answer {
-                    Answer::Done => drop(self.sent.insert(key, Sent::Surely)),
-                    // Calls for a last event are repeated, so one refusal says nothing about the others.
-                    Answer::NotFound | Answer::Ended | Answer::NotDone
+                    ClientResponse::Done => drop(self.sent.insert(key, Sent::Surely)),
+                    // Calls for a last event are repeated, so one rejection says nothing about the others.
+                    ClientResponse::NotFound | ClientResponse::Ended | ClientResponse::NotDone
                         if !payload.ends_with(LAST) =>
                     {
-                        self.sent.insert(key, Sent::Refused);
+                        self.sent.insert(key, Sent::Rejected);
                     }
                     _ => {}
                 }

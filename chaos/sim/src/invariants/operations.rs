@@ -10,7 +10,7 @@ use super::Invariant;
 use crate::entities::{self, Applied, applied, sender_of};
 use crate::orchestrations;
 use crate::plan::Plan;
-use crate::trace_event::{Answer, Request, Said, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, Said, TraceEvent};
 
 pub(super) struct Operations {
     /// Whether there is one node only. Then a call without a response has ended by the time a later call gets one.
@@ -192,11 +192,11 @@ impl Invariant for Operations {
             TraceEvent::Answered {
                 request, answer, ..
             } => match (request, answer) {
-                (Request::Signal { entity, said, .. }, Answer::Done) => {
+                (Request::Signal { entity, said, .. }, ClientResponse::Done) => {
                     let ledger = self.ledger(entity);
                     ledger.acknowledged.insert(said.tag.clone());
                 }
-                (Request::Purge { instance }, Answer::Done | Answer::NotFound) => {
+                (Request::Purge { instance }, ClientResponse::Done | ClientResponse::NotFound) => {
                     if let Some(ledger) = self.ledgers.get_mut(instance) {
                         ledger.gone.extend(ledger.acknowledged.iter().cloned());
                         ledger.purging = if self.alone { 0 } else { ledger.purging - 1 };

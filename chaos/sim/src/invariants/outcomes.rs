@@ -8,7 +8,7 @@ use longhaul_types::Timestamp;
 use super::Invariant;
 use crate::orchestrations;
 use crate::plan::{ClientOp, Plan};
-use crate::trace_event::{Answer, Request, TraceEvent, View};
+use crate::trace_event::{ClientResponse, Request, TraceEvent, View};
 
 pub(super) struct Outcomes {
     /// Whether the script terminates the instance, by instance.
@@ -86,7 +86,7 @@ impl Invariant for Outcomes {
             // Only an instance that has ended can be purged.
             TraceEvent::Answered {
                 request: Request::Purge { instance },
-                answer: Answer::Done,
+                answer: ClientResponse::Done,
                 ..
             } => {
                 self.ended.insert(instance.clone());

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use longhaul_types::Timestamp;
 
 use super::Invariant;
-use crate::trace_event::{Answer, Found, Request, TraceEvent, View, Wanted};
+use crate::trace_event::{ClientResponse, Found, Request, TraceEvent, View, Wanted};
 
 #[derive(Default)]
 pub(super) struct Queries {
@@ -111,20 +111,20 @@ impl Queries {
         }
     }
 
-    fn answered(&mut self, request: &Request, answer: Answer) {
+    fn answered(&mut self, request: &Request, answer: ClientResponse) {
         let known = self.instances.entry(request.instance().to_owned());
         let known = known.or_default();
         let is_purge = matches!(request, Request::Purge { .. });
         let exists = match answer {
             // It may have been applied, or may be applied later.
-            Answer::Unknown => {
+            ClientResponse::Unknown => {
                 known.exists = None;
                 return;
             }
-            Answer::Done => Some(!is_purge),
-            Answer::NotFound => Some(false),
-            Answer::Exists => Some(true),
-            Answer::Ended | Answer::NotDone => known.exists,
+            ClientResponse::Done => Some(!is_purge),
+            ClientResponse::NotFound => Some(false),
+            ClientResponse::Exists => Some(true),
+            ClientResponse::Ended | ClientResponse::NotDone => known.exists,
         };
         known.calls -= 1;
         known.exists = exists;

@@ -14,7 +14,7 @@ impl Invariant for Recovery {
 
     fn judge(&mut self, moment: &TraceEvent, _high: Timestamp) -> Result<(), String> {
         match moment {
-            TraceEvent::Refused {
+            TraceEvent::Rejected {
                 reason,
                 excused: false,
             } => Err(format!("it refuses to start: {reason}")),

@@ -12,7 +12,7 @@ use self::terminations::Terminations;
 use super::Invariant;
 use crate::entities::sender_of;
 use crate::history::{Entry, Operation, What};
-use crate::trace_event::{Answer, EntityView, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, EntityView, Request, TraceEvent};
 
 type Execution = (String, String);
 
@@ -175,12 +175,12 @@ impl Invariant for Sections {
                 call,
                 request: Request::Start { .. },
                 answer,
-            } if *answer != Answer::Unknown => {
+            } if *answer != ClientResponse::Unknown => {
                 self.replacing.remove(call);
             }
             TraceEvent::Answered {
                 call,
-                answer: Answer::Done,
+                answer: ClientResponse::Done,
                 request: Request::Force { instance },
             } if self.forced.contains_key(call) && self.surely_has_lock(instance) => {
                 return Err(format!("{instance} was ended inside a critical section"));

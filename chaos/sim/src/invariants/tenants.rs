@@ -14,7 +14,7 @@ use super::idle_streams::TAKEOVER;
 use super::situation::{Rule, Situation, checked};
 use crate::orchestrations::{self, SCHEDULED};
 use crate::plan::{Plan, Quirk};
-use crate::trace_event::{Answer, Arrival, AtWorker, InjectedFault, Request, TraceEvent};
+use crate::trace_event::{Arrival, AtWorker, ClientResponse, InjectedFault, Request, TraceEvent};
 
 /// Ends the tenant's name in an instance ID.
 pub(crate) const TENANT_SEPARATOR: &str = "-";
@@ -85,7 +85,7 @@ struct Start {
 
 struct Stream {
     since: Duration,
-    refuses: bool,
+    rejects: bool,
     has_schedules: bool,
 }
 
@@ -109,14 +109,14 @@ impl State {
         !self.is_sealed && now >= self.calm_from
     }
 
-    fn is_refused(&self, instance: &str) -> bool {
-        matches!(self.quirks.get(instance), Some(Quirk::Refused(_)))
+    fn is_rejected(&self, instance: &str) -> bool {
+        matches!(self.quirks.get(instance), Some(Quirk::Rejected(_)))
     }
 
     fn has_worker(&self, start: &Start) -> bool {
         let prefers = start.name == SCHEDULED && self.streams.values().any(|it| it.has_schedules);
         self.streams.values().any(|it| {
-            (it.has_schedules || !prefers) && !(it.refuses && self.is_refused(&start.instance))
+            (it.has_schedules || !prefers) && !(it.rejects && self.is_rejected(&start.instance))
         })
     }
 
@@ -157,7 +157,7 @@ impl State {
             let owed = oldest.filter(|it| has_room && self.has_worker(it));
             let since = tenant.owed_since.unwrap_or(now);
             if let Some(start) = owed {
-                let wait_max = match (self.is_refused(&start.instance), tenant.has_vacancy) {
+                let wait_max = match (self.is_rejected(&start.instance), tenant.has_vacancy) {
                     (true, _) => WAIT_MAX + lap + GIVEN_BACK_PAUSE,
                     (false, true) => WAIT_MAX,
                     (false, false) => WAIT_MAX + lap,
@@ -185,7 +185,7 @@ impl State {
                 request: Request::Start {
                     instance, input, ..
                 },
-                answer: Answer::Done,
+                answer: ClientResponse::Done,
                 ..
             } if !self.offered.contains(instance) => {
                 let start = Start {
@@ -224,13 +224,13 @@ impl State {
         match *event {
             AtWorker::Opens {
                 stream,
-                refuses,
+                rejects,
                 has_schedules,
                 ..
             } => {
                 let opened = Stream {
                     since: situation.now,
-                    refuses,
+                    rejects,
                     has_schedules,
                 };
                 self.streams.insert(stream, opened);

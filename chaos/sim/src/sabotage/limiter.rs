@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use longhaul_limiter::{Answer, Report, SessionId, Vacancy};
+use longhaul_limiter::{Report, ReportResponse, SessionId, Vacancy};
 use longhaul_partition::LimiterTransport;
 use longhaul_types::HubId;
 
@@ -24,7 +24,7 @@ struct SabotagedTransport {
 }
 
 impl LimiterTransport for SabotagedTransport {
-    fn report(&self, hub: HubId, mut report: Report) -> BoxFuture<'static, Option<Answer>> {
+    fn report(&self, hub: HubId, mut report: Report) -> BoxFuture<'static, Option<ReportResponse>> {
         let sabotage = self.sabotage;
         if sabotage == Sabotage::SessionOpensEmpty && report.sequence == 0 {
             report.usage.clear();
@@ -38,7 +38,7 @@ impl LimiterTransport for SabotagedTransport {
         let answered = self.inner.report(hub, report);
         async move {
             let mut answer = answered.await?;
-            if let Answer::Permits {
+            if let ReportResponse::Permits {
                 grants, vacancies, ..
             } = &mut answer
             {

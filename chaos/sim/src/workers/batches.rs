@@ -10,7 +10,7 @@ use super::handler::{Call, Handler, Manner};
 use crate::entities;
 use crate::orchestrations::failure;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Setback, TraceEvent};
+use crate::trace_event::{TraceEvent, WorkerMishap};
 
 impl Handler {
     pub(super) async fn operate(&mut self, batch: &Batch, manner: Manner) {
@@ -19,7 +19,8 @@ impl Handler {
             return self.cannot_run().await;
         }
         if manner == Manner::InParts && operations.len() > 1 {
-            self.world.note(TraceEvent::Setback(Setback::BatchInPart));
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::BatchInPart));
             let some = self.rng.between(1, operations.len() as u64 - 1);
             operations = &operations[..usize::try_from(some).expect("few")];
         }
@@ -51,7 +52,8 @@ impl Handler {
 
     /// Reports that the batch could not be run. The empty state in this completion must not be applied.
     async fn cannot_run(&mut self) {
-        self.world.note(TraceEvent::Setback(Setback::BatchFailed));
+        self.world
+            .note(TraceEvent::WorkerMishap(WorkerMishap::BatchFailed));
         let result = EntityBatchResult {
             failure_details: Some(failure("the worker cannot run this")),
             completion_token: self.delivery.token.clone(),

@@ -15,7 +15,7 @@ use tonic::Status;
 use super::deliveries::{Delivery, Work};
 use crate::frontend::Frontend;
 use crate::rng::Rng;
-use crate::trace_event::{AtWorker, Setback, TraceEvent};
+use crate::trace_event::{AtWorker, TraceEvent, WorkerMishap};
 use crate::world::World;
 
 /// Handles one delivery.
@@ -25,7 +25,7 @@ pub(super) struct Handler {
     pub(super) rng: Rng,
     pub(super) delivery: Arc<Delivery>,
     /// Whether its worker gives this item back every time.
-    pub(super) is_refused: bool,
+    pub(super) is_rejected: bool,
     /// When its worker goes on after it has frozen.
     pub(super) thaws: Arc<OnceLock<Instant>>,
 }
@@ -61,8 +61,9 @@ impl Handler {
 
     async fn run(mut self) {
         let (delivery, manner) = (self.delivery.clone(), self.manner());
-        if self.is_refused {
-            self.world.note(TraceEvent::Setback(Setback::Refused));
+        if self.is_rejected {
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::Rejected));
         } else {
             self.work().await;
         }
@@ -72,19 +73,22 @@ impl Handler {
         });
         match (manner, &delivery.item.work) {
             (Manner::Abandons, _) | (Manner::Fails, Work::Activity(_)) => {
-                self.world.note(TraceEvent::Setback(Setback::Abandoned));
+                self.world
+                    .note(TraceEvent::WorkerMishap(WorkerMishap::Abandoned));
                 self.call(Call::Abandon).await;
             }
             (Manner::Mismatches, _) => {
-                self.world.note(TraceEvent::Setback(Setback::Mismatch));
+                self.world
+                    .note(TraceEvent::WorkerMishap(WorkerMishap::Mismatch));
                 self.call(super::mismatches::unknown_name(&delivery)).await;
             }
             (Manner::Forgets, work) => {
                 if matches!(work, Work::Batch(_)) {
-                    let forgotten = TraceEvent::Setback(Setback::BatchForgotten);
+                    let forgotten = TraceEvent::WorkerMishap(WorkerMishap::BatchForgotten);
                     self.world.note(forgotten);
                 }
-                self.world.note(TraceEvent::Setback(Setback::Forgotten));
+                self.world
+                    .note(TraceEvent::WorkerMishap(WorkerMishap::Forgotten));
             }
             (_, Work::Turn(turn)) => self.orchestrate(turn, manner).await,
             (_, Work::Batch(batch)) => self.operate(batch, manner).await,
@@ -111,7 +115,8 @@ impl Handler {
         let (last, parts) = calls.split_last().expect("at least one call");
         for time in 0..=u32::from(manner == Manner::Twice) {
             if time > 0 {
-                self.world.note(TraceEvent::Setback(Setback::Repeated));
+                self.world
+                    .note(TraceEvent::WorkerMishap(WorkerMishap::Repeated));
                 self.think().await;
             }
             for part in parts {
@@ -121,9 +126,9 @@ impl Handler {
             let commits = self.commits();
             self.call(last.clone()).await;
             if self.commits() == commits {
-                self.world.note(TraceEvent::Setback(match last {
-                    Call::Batch(_) => Setback::BatchStale,
-                    _ => Setback::Stale,
+                self.world.note(TraceEvent::WorkerMishap(match last {
+                    Call::Batch(_) => WorkerMishap::BatchStale,
+                    _ => WorkerMishap::Stale,
                 }));
             }
         }
@@ -164,7 +169,7 @@ impl Handler {
     }
 
     fn manner(&mut self) -> Manner {
-        if self.is_refused {
+        if self.is_rejected {
             return Manner::Abandons;
         }
         if self.world.plan().has_mismatches && !self.world.healed() && self.rng.percent(30) {

@@ -1,6 +1,6 @@
 //! Responses with which an SDK reports that its code cannot run an item.
 
-use longhaul_engine::batch::{self, BatchAnswer};
+use longhaul_engine::batch::{self, BatchResponse};
 use longhaul_engine::history::failure::mentions;
 use longhaul_proto::sidecar::operation_result::ResultType;
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType as Action;
@@ -71,6 +71,6 @@ pub(super) fn unknown_name(delivery: &Delivery) -> Call {
 }
 
 /// Returns whether this is such a response to a batch.
-pub(super) fn is_in_batch(answer: &BatchAnswer) -> bool {
+pub(super) fn is_in_batch(answer: &BatchResponse) -> bool {
     matches!(answer.results.first(), Some(batch::OperationResult::Failed(details)) if mentions(details, SIGNATURE))
 }

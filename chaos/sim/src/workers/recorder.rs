@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::{Claimed, LeaseId, WorkKind};
-use longhaul_engine::batch::BatchAnswer;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::batch::BatchResponse;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_frontend::{CommitInterceptor, RemoteEncoder};
 use longhaul_partition::{
     ActivityLease, ActivityResult, BatchLease, Partition, Partitions, ProposeError, TurnLease,
@@ -22,7 +22,7 @@ use super::deliveries::{Delivery, Item};
 use super::mismatches;
 use crate::clients::key_of;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Setback, TraceEvent};
+use crate::trace_event::{TraceEvent, WorkerMishap};
 use crate::world::{HUB, ProcessId, World};
 
 const PROMISE: &str = "an answer counts only for the work that it answers";
@@ -74,7 +74,8 @@ impl Recorder {
         // the activity out.
         let is_stale = late && item.kind() != WorkKind::Activity;
         if late {
-            self.world.note(TraceEvent::Setback(Setback::HandedOutLate));
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::HandedOutLate));
         }
         if !is_stale {
             self.world.note(item.handed_out(number, late));
@@ -137,7 +138,8 @@ impl Recorder {
     ) -> Result<T, ProposeError> {
         let outcome = committing.await;
         if matches!(outcome, Err(ProposeError::Unknown(_))) {
-            self.world.note(TraceEvent::Setback(Setback::NoOutcome));
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::NoOutcome));
         }
         outcome
     }
@@ -170,7 +172,7 @@ impl CommitInterceptor for Recorder {
         &'a self,
         partition: &'a Partition,
         mut lease: TurnLease,
-        mut answer: Answer,
+        mut answer: TurnResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let trace = OrchestrationTraceContext::decode(answer.trace.clone().unwrap_or_default());
         let signed = trace.ok().and_then(|it| it.span_id).unwrap_or_default();
@@ -187,7 +189,7 @@ impl CommitInterceptor for Recorder {
             if self.commit(partition.complete_turn(lease, answer)).await? {
                 self.note_taken(&delivery);
             } else {
-                let dropped = TraceEvent::Setback(Setback::EarlyTurnDropped);
+                let dropped = TraceEvent::WorkerMishap(WorkerMishap::EarlyTurnDropped);
                 self.world.note(dropped);
             }
             Ok(())
@@ -230,7 +232,7 @@ impl CommitInterceptor for Recorder {
         partition: &'a Partition,
         token: &'a str,
         lease: BatchLease,
-        answer: BatchAnswer,
+        answer: BatchResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let delivery = self.by_token(token).expect("every lease is recorded");
         delivery.commits.fetch_add(1, Ordering::Relaxed);

@@ -19,7 +19,7 @@ use super::handler::{Call, Handler, Manner};
 use super::{USER_AGENT, Worker};
 use crate::clients::key_of;
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Setback, TraceEvent};
+use crate::trace_event::{TraceEvent, WorkerMishap};
 use crate::world::{HUB, World};
 
 /// The user agent of Go 0.6, whose activities get aliases.
@@ -96,15 +96,17 @@ impl Handler {
             .as_ref()
             .is_some_and(|it| !is_within_promise(&self.world, it, &self.delivery))
         {
-            return self.world.note(TraceEvent::Setback(Setback::Stale));
+            return self
+                .world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::Stale));
         }
         let is_leased = leader.is_some_and(|it| it.knows(self.delivery.lease));
         let commits = self.commits();
         if self.call_once(Call::Turn(response)).await.is_ok() && self.commits() == commits {
-            self.world.note(TraceEvent::Setback(if is_leased {
-                Setback::Unconfirmed
+            self.world.note(TraceEvent::WorkerMishap(if is_leased {
+                WorkerMishap::Unconfirmed
             } else {
-                Setback::Stale
+                WorkerMishap::Stale
             }));
         }
     }
@@ -144,7 +146,7 @@ impl CompletionHandler for WithinPromise {
             return self.1.complete(partition, completion);
         }
         async move {
-            partition.refuse_stale(HUB, WorkKind::Orchestration).await?;
+            partition.reject_stale(HUB, WorkKind::Orchestration).await?;
             Ok(CompletionResult::Nothing)
         }
         .boxed()

@@ -13,7 +13,7 @@ use super::deliveries::{Item, Turn};
 use super::handler::{Call, Handler, Manner};
 use crate::plan::{Plan, Quirk};
 use crate::sabotage::Sabotage;
-use crate::trace_event::{Setback, TraceEvent};
+use crate::trace_event::{TraceEvent, WorkerMishap};
 
 /// Long enough for a client to suspend and resume an instance.
 const SUSPENDED_TURN: Duration = Duration::from_millis(1_500);
@@ -30,7 +30,8 @@ pub(super) fn duration(item: &Item, plan: &Plan) -> Duration {
 impl Handler {
     pub(super) async fn orchestrate(&mut self, turn: &Turn, manner: Manner) {
         if manner == Manner::Fails {
-            self.world.note(TraceEvent::Setback(Setback::Abandoned));
+            self.world
+                .note(TraceEvent::WorkerMishap(WorkerMishap::Abandoned));
             let response = OrchestratorResponse {
                 requires_history: true,
                 ..self.response(vec![])

@@ -52,10 +52,11 @@ impl Copies {
         let until = Instant::now() + time.min(HOLD_MAX);
         let runtime = self.partitions.all_hosted();
         for partition in &runtime {
-            partition.hold_shipping(until);
+            partition.pause_outbox(until);
         }
         let settled = async {
-            while Instant::now() < until && runtime.iter().any(|it| it.shipping() > 0) {
+            while Instant::now() < until && runtime.iter().any(|it| it.deliveries_in_progress() > 0)
+            {
                 tokio::time::sleep(SETTLE_POLL).await;
             }
         };

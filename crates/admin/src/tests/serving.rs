@@ -215,7 +215,7 @@ async fn allowed_changes_are_applied() {
 }
 
 #[tokio::test]
-async fn refusals_change_nothing() {
+async fn rejections_change_nothing() {
     let (meta, service) = serve(of_nodes(3), true);
     let before = meta.made_up.lock().catalog.clone();
     for (request, code) in [
@@ -235,8 +235,8 @@ async fn refusals_change_nothing() {
         ),
     ] {
         let shown = format!("{request:?}");
-        let refusal = service.set_node_state(request).await.expect_err(&shown);
-        assert_eq!(refusal.code(), code, "{shown}: {}", refusal.message());
+        let rejection = service.set_node_state(request).await.expect_err(&shown);
+        assert_eq!(rejection.code(), code, "{shown}: {}", rejection.message());
     }
     assert_eq!(meta.made_up.lock().catalog, before);
 }
@@ -244,10 +244,13 @@ async fn refusals_change_nothing() {
 #[tokio::test]
 async fn changes_need_a_majority() {
     let (_, service) = serve(of_nodes(4), false);
-    let refusal = service
+    let rejection = service
         .set_node_state(wants("n4", wire::NodeState::Leaving))
         .await;
-    assert_eq!(refusal.expect_err("no majority").code(), Code::Unavailable);
+    assert_eq!(
+        rejection.expect_err("no majority").code(),
+        Code::Unavailable
+    );
 }
 
 #[tokio::test]
@@ -270,8 +273,8 @@ async fn leadership_is_transferred_only_to_nodes_that_may_lead() {
         (2, 1, Code::NotFound),
         (1, 9, Code::NotFound),
     ] {
-        let refusal = service.transfer_leader(request(partition, node)).await;
-        assert_eq!(refusal.expect_err("refused").code(), code);
+        let rejection = service.transfer_leader(request(partition, node)).await;
+        assert_eq!(rejection.expect_err("refused").code(), code);
     }
     assert_eq!(meta.transferred.lock().len(), 1);
 }

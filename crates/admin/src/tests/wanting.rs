@@ -1,4 +1,4 @@
-//! Tests of the preconditions for changes, and of the messages of refusals.
+//! Tests of the preconditions for changes, and of the messages of rejections.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use longhaul_cluster::catalog::{Command, MemberState};
 use longhaul_cluster::controller::Contact;
 use longhaul_replication::NodeId;
 
-use super::super::preconditions::{Cluster, NodeRef, Refused};
+use super::super::preconditions::{Cluster, NodeRef, Rejected};
 use super::{MadeUp, of_nodes};
 use MemberState::{Active, Draining, Gone, Leaving};
 
@@ -24,7 +24,7 @@ fn request(
     node: u64,
     wanted: MemberState,
     only_if_down: bool,
-) -> Result<(), Refused> {
+) -> Result<(), Rejected> {
     let cluster = Cluster {
         catalog: &made_up.catalog,
         status: &made_up.status,
@@ -33,9 +33,9 @@ fn request(
     cluster.check_transition(node, wanted, only_if_down)
 }
 
-fn check_refused(made_up: &MadeUp, node: u64, wanted: MemberState, says: &str) {
+fn check_rejected(made_up: &MadeUp, node: u64, wanted: MemberState, says: &str) {
     match request(made_up, node, wanted, false) {
-        Err(Refused::NotNow(text)) => assert!(text.contains(says), "{text}"),
+        Err(Rejected::NotNow(text)) => assert!(text.contains(says), "{text}"),
         other => panic!("{wanted}: {other:?}"),
     }
 }
@@ -51,7 +51,7 @@ fn nodes_are_found_by_id_and_name() {
         assert_eq!(cluster.find(&called).expect("found").0, NodeId(2));
     }
     for called in [NodeRef::Id(4), NodeRef::Name("n4".to_owned())] {
-        assert!(matches!(cluster.find(&called), Err(Refused::Unknown(_))));
+        assert!(matches!(cluster.find(&called), Err(Rejected::Unknown(_))));
     }
 }
 
@@ -92,21 +92,21 @@ fn the_last_node_that_can_lead_is_not_drained() {
     set(&mut made_up, 2, Draining);
     assert_eq!(request(&made_up, 1, Draining, false), Ok(()));
     made_up.goes_down(3);
-    check_refused(&made_up, 1, Draining, "no other node is active and up");
+    check_rejected(&made_up, 1, Draining, "no other node is active and up");
     assert_eq!(request(&made_up, 2, Active, false), Ok(()));
 }
 
 #[test]
 fn replicas_leave_only_for_nodes_that_can_hold_them() {
     let mut made_up = of_nodes(3);
-    check_refused(
+    check_rejected(
         &made_up,
         3,
         Leaving,
         "1 node must join, or come back, first",
     );
     made_up.goes_down(2);
-    check_refused(
+    check_rejected(
         &made_up,
         3,
         Leaving,
@@ -118,7 +118,7 @@ fn replicas_leave_only_for_nodes_that_can_hold_them() {
     made_up.goes_down(4);
     assert_eq!(request(&made_up, 3, Leaving, false), Ok(()));
     made_up.goes_down(2);
-    check_refused(&made_up, 3, Leaving, "1 node must join");
+    check_rejected(&made_up, 3, Leaving, "1 node must join");
     // A node without replicas can always leave.
     assert_eq!(request(&made_up, 5, Leaving, false), Ok(()));
 }
@@ -149,15 +149,15 @@ fn nodes_above_the_number_of_replicas_can_be_removed() {
 fn leaving_is_final() {
     let mut made_up = of_nodes(4);
     set(&mut made_up, 1, Leaving);
-    check_refused(&made_up, 1, Active, "which is final");
-    check_refused(&made_up, 1, Draining, "which is final");
+    check_rejected(&made_up, 1, Active, "which is final");
+    check_rejected(&made_up, 1, Draining, "which is final");
 }
 
 #[test]
 fn a_node_with_replicas_cannot_be_removed() {
     let mut made_up = of_nodes(4);
-    check_refused(&made_up, 1, Gone, "still holds replicas of 2 partitions");
-    check_refused(&made_up, 4, Gone, "n4 is active; decommission it");
+    check_rejected(&made_up, 1, Gone, "still holds replicas of 2 partitions");
+    check_rejected(&made_up, 4, Gone, "n4 is active; decommission it");
     set(&mut made_up, 4, Leaving);
     assert_eq!(request(&made_up, 4, Gone, false), Ok(()));
 }
@@ -167,7 +167,7 @@ fn a_node_that_is_up_cannot_be_replaced() {
     let mut made_up = of_nodes(4);
     let up = request(&made_up, 1, Leaving, true).expect_err("refused");
     assert!(
-        matches!(&up, Refused::NotNow(text) if text.contains("n1 is up")),
+        matches!(&up, Rejected::NotNow(text) if text.contains("n1 is up")),
         "{up:?}"
     );
     made_up.status.contacts.remove(&NodeId(1));
@@ -199,7 +199,7 @@ fn partitions_are_led_by_voters_that_may_and_can() {
         (1, 3, "n3 is down"),
         (2, 1, "partition 2 does not exist"),
     ] {
-        let (Refused::Unknown(text) | Refused::NotNow(text)) =
+        let (Rejected::Unknown(text) | Rejected::NotNow(text)) =
             may_lead(partition, node).expect_err("refused");
         assert!(text.contains(says), "{text}");
     }
@@ -213,5 +213,5 @@ fn a_node_that_has_just_joined_can_take_replicas() {
     made_up.status.contacts.insert(NodeId(4), unheard);
     assert_eq!(request(&made_up, 3, Leaving, false), Ok(()));
     made_up.goes_down(4);
-    check_refused(&made_up, 3, Leaving, "1 node must join");
+    check_rejected(&made_up, 3, Leaving, "1 node must join");
 }

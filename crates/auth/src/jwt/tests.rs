@@ -101,7 +101,7 @@ fn a_valid_token_proves_its_subject() {
 }
 
 #[test]
-fn wrong_claims_are_refused_with_the_reason() {
+fn wrong_claims_are_rejected_with_the_reason() {
     let signer = Signer::new("k1");
     let keys = set(&[signer.jwk()]);
     let header = json!({ "alg": "ES256", "kid": "k1" });
@@ -117,17 +117,17 @@ fn wrong_claims_are_refused_with_the_reason() {
         ),
     ] {
         let token = signer.sign(&header, &with(name, value));
-        let refused = issuer().verify(&token, &keys, NOW).expect_err(says);
-        assert!(refused.contains(says), "{refused}");
+        let rejected = issuer().verify(&token, &keys, NOW).expect_err(says);
+        assert!(rejected.contains(says), "{rejected}");
     }
     let mut endless = claims();
     endless.as_object_mut().expect("claims").remove("exp");
-    let refused = issuer().verify(&signer.sign(&header, &endless), &keys, NOW);
-    assert!(refused.expect_err("refused").contains("never expires"));
+    let rejected = issuer().verify(&signer.sign(&header, &endless), &keys, NOW);
+    assert!(rejected.expect_err("refused").contains("never expires"));
 }
 
 #[test]
-fn forged_tokens_are_refused() {
+fn forged_tokens_are_rejected() {
     let (signer, stranger) = (Signer::new("k1"), Signer::new("k1"));
     let keys = set(&[signer.jwk()]);
     let header = json!({ "alg": "ES256", "kid": "k1" });
@@ -171,8 +171,8 @@ fn forged_tokens_are_refused() {
         "InvalidAlgorithm",
     ));
     for (token, reason) in forged {
-        let refused = issuer().verify(&token, &keys, NOW).expect_err(&token);
-        assert!(refused.contains(reason), "{reason}: {refused}");
+        let rejected = issuer().verify(&token, &keys, NOW).expect_err(&token);
+        assert!(rejected.contains(reason), "{reason}: {rejected}");
     }
 }
 
@@ -181,8 +181,8 @@ fn a_token_without_a_key_id_needs_a_single_key() {
     let (one, other) = (Signer::new("k1"), Signer::new("k2"));
     let keys = set(&[one.jwk(), other.jwk()]);
     let token = one.sign(&json!({ "alg": "ES256" }), &claims());
-    let refused = issuer().verify(&token, &keys, NOW).expect_err("refused");
-    assert!(refused.contains("names no key"), "{refused}");
+    let rejected = issuer().verify(&token, &keys, NOW).expect_err("refused");
+    assert!(rejected.contains("names no key"), "{rejected}");
     assert!(keys.has(Some("k2")) && !keys.has(Some("k3")) && !keys.has(None));
 }
 
@@ -213,10 +213,10 @@ fn signatures_of_the_usual_algorithms_are_checked() {
         token.replace_range(middle..=middle, other);
         assert!(issuer().verify(&token, &keys, NOW).is_err(), "{algorithm}");
     }
-    let refused = issuer()
+    let rejected = issuer()
         .verify(&token("ES512"), &keys, NOW)
         .expect_err("`ring` lacks it");
-    assert!(refused.contains("ES512"), "{refused}");
+    assert!(rejected.contains("ES512"), "{rejected}");
 }
 
 #[test]
@@ -257,11 +257,11 @@ fn tokens_for_other_purposes_are_told_from_access_tokens() {
     ] {
         let mut claims = of_sign_in.clone();
         claims[name] = json!(value);
-        let refused = verify("JWT", &claims)
+        let rejected = verify("JWT", &claims)
             .expect("signed")
             .check_id_token("longhaul", "n")
             .expect_err(says);
-        assert!(refused.contains(says), "{refused}");
+        assert!(rejected.contains(says), "{rejected}");
     }
     assert_eq!(
         verify("JWT", &of_sign_in)
@@ -286,7 +286,7 @@ fn a_token_within_the_leeway_has_not_expired() {
 }
 
 #[test]
-fn sets_without_a_usable_key_are_refused() {
+fn sets_without_a_usable_key_are_rejected() {
     let encryption = json!({ "kty": "EC", "crv": "P-256", "use": "enc", "x": "AA", "y": "AA" });
     let shared = json!({ "kty": "oct", "k": "c2VjcmV0" });
     for bad in [

@@ -75,7 +75,7 @@ fn policy() -> Policy {
     }
 }
 
-/// A credential, and the time from which it must be refused by the rule.
+/// A credential, and the time from which it must be rejected by the rule.
 struct Held {
     holder: usize,
     credential: Credential,
@@ -224,8 +224,8 @@ proptest! {
         for step in &steps {
             world.take(step);
             for held in &world.held {
-                let must_be_refused = held.deadline <= world.now || world.locked_out[held.holder];
-                prop_assert!(!must_be_refused || world.accepted(&held.credential).is_none(), "{:?} after {step:?}", held.credential);
+                let must_be_rejected = held.deadline <= world.now || world.locked_out[held.holder];
+                prop_assert!(!must_be_rejected || world.accepted(&held.credential).is_none(), "{:?} after {step:?}", held.credential);
             }
         }
     }

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn promotions_are_followed_and_other_doubts_are_refused() {
+    fn promotions_are_followed_and_other_doubts_are_rejected() {
         let (a, a1, a2) = (
             found("a", None, Some("b")),
             found("a", Some(1), None),

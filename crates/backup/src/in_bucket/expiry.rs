@@ -20,7 +20,7 @@ pub struct Expiry {
     /// The hours that are over, by their folders, each with its oldest time and its size.
     hours: BTreeMap<String, (Millis, u64)>,
     /// The store's answer, if it has forbidden a deletion in the last run.
-    pub refusal: Option<BucketError>,
+    pub rejection: Option<BucketError>,
 }
 
 /// Decides which objects expire.
@@ -87,7 +87,7 @@ impl Expiry {
         safe: Millis,
         horizon: Millis,
     ) -> Result<u64, BucketError> {
-        self.refusal = None;
+        self.rejection = None;
         let kept = Kept::of(timeline, safe, horizon);
         let mut bases = source.bucket.list(names::BASES).await?;
         let first_written = kept.first_written(&bases);
@@ -133,7 +133,7 @@ impl Expiry {
             for hour in source.folders_in(&day).await? {
                 let known = self.hours.get(&hour).copied();
                 let summary =
-                    match known.filter(|(oldest, _)| *oldest >= from || self.refusal.is_some()) {
+                    match known.filter(|(oldest, _)| *oldest >= from || self.rejection.is_some()) {
                         Some(known) => known,
                         None => {
                             let mut listed = source.bucket.list(&hour).await?;
@@ -154,14 +154,14 @@ impl Expiry {
         Ok(bytes)
     }
 
-    /// Deletes the expired objects, and removes them from the list. After a refusal, the run deletes nothing more.
+    /// Deletes the expired objects, and removes them from the list. After a rejection, the run deletes nothing more.
     async fn delete(
         &mut self,
         source: &Source,
         objects: &mut Vec<Listed>,
         is_expired: impl Fn(&Listed) -> bool,
     ) -> Result<(), BucketError> {
-        if self.refusal.is_some() {
+        if self.rejection.is_some() {
             return Ok(());
         }
         let mut expired = Vec::from_iter(
@@ -175,7 +175,7 @@ impl Expiry {
         let deletions = stream::iter(expired).map(|(_, name)| source.bucket.delete(&name));
         match deletions.buffered(DELETIONS_AT_ONCE).try_collect().await {
             Ok(()) => objects.retain(|it| !is_expired(it)),
-            Err(error) if error.is_forbidden => self.refusal = Some(error),
+            Err(error) if error.is_forbidden => self.rejection = Some(error),
             Err(error) => return Err(error),
         }
         Ok(())
@@ -306,9 +306,9 @@ mod tests {
         store.objects.is_locked.store(true, Relaxed);
         assert_eq!(deleted(&store, 3_000, 9_000), [""; 0]);
         let all = run(&mut expiry, &store, 3_000, 9_000);
-        assert!(expiry.refusal.is_some());
+        assert!(expiry.rejection.is_some());
         store.objects.is_locked.store(false, Relaxed);
-        assert!(run(&mut expiry, &store, 3_000, 9_000) < all && expiry.refusal.is_none());
+        assert!(run(&mut expiry, &store, 3_000, 9_000) < all && expiry.rejection.is_none());
     }
 
     #[test]

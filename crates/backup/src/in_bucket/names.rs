@@ -18,7 +18,7 @@ const MANIFEST: &str = "manifest";
 /// The length of a time in a name, such as `2026-12-25T09-14-00.000Z`.
 const TIME_LEN: usize = 24;
 
-/// Without colons, which some file systems and tools refuse.
+/// Without colons, which some file systems and tools reject.
 fn time_text(time: Millis) -> String {
     time.to_string().replace(':', "-")
 }

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_changed_record_is_refused() {
+    fn a_changed_record_is_rejected() {
         let object = Sealed { seal: 1_234 }.encode();
         assert_eq!(Sealed::decode(&object), Ok(Sealed { seal: 1_234 }));
         let text = String::from_utf8_lossy(&object);

@@ -1,6 +1,6 @@
 //! Records whether a cluster is sealed, also in a bucket that forbids deleting and replacing objects.
 //!
-//! Normally `sealed.json` exists while the cluster is sealed. Once the bucket has refused to delete it, each change is a further object
+//! Normally `sealed.json` exists while the cluster is sealed. Once the bucket has rejected to delete it, each change is a further object
 //! in `seals/`, and the last one counts.
 
 use bytes::Bytes;

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::manifest::ROWS_FORMAT;
 
-/// A node's clock is taken to be wrong if it is this far ahead of the store's. S3 refuses requests from then on.
+/// A node's clock is taken to be wrong if it is this far ahead of the store's. S3 rejects requests from then on.
 const AHEAD_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Number of manifests that are read at a time.

@@ -245,7 +245,7 @@ pub(super) mod tests {
     pub(crate) fn parse(line: &str) -> Result<RunArgs, String> {
         Cli::try_parse_from(line.split(' '))
             .map(|cli| cli.run)
-            .map_err(|refusal| refusal.to_string())
+            .map_err(|rejection| rejection.to_string())
     }
 
     #[test]
@@ -309,7 +309,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn refusals() {
+    fn rejections() {
         for (line, says) in [
             ("run nothing", "possible values"),
             ("run hello5 --output xml", "jsonl, yaml"),
@@ -332,8 +332,8 @@ pub(super) mod tests {
                 "cannot be used with",
             ),
         ] {
-            let refusal = parse(line).expect_err(line);
-            assert!(refusal.contains(says), "{line}: {refusal}");
+            let rejection = parse(line).expect_err(line);
+            assert!(rejection.contains(says), "{line}: {rejection}");
         }
     }
 }

@@ -163,7 +163,7 @@ impl<K: FromStr + PartialEq + AsRef<str>> Settings<K> {
     }
 }
 
-/// Refuses the values at which the library panics, because it cannot put them into a request.
+/// Rejects the values at which the library panics, because it cannot put them into a request.
 fn check(name: &str, value: &str) -> Result<(), String> {
     let lower = name.to_ascii_lowercase();
     let is_url = || {
@@ -314,7 +314,11 @@ mod tests {
         create(&url.parse().expect("a URL"), &access, &inputs).map(|it| it.to_string())
     }
 
-    fn refusal(url: &str, options: &[(&str, &str)], variables: &[(&str, &str)]) -> Option<String> {
+    fn rejection(
+        url: &str,
+        options: &[(&str, &str)],
+        variables: &[(&str, &str)],
+    ) -> Option<String> {
         client(url, options, variables).err()
     }
 
@@ -379,26 +383,26 @@ mod tests {
             ("AZURE_CLIENT_SECRET", "a"),
         ];
         for url in ["s3://a", "az://a", "gs://a"] {
-            let refusal = refusal(url, &[], &others).expect(url);
-            assert!(refusal.starts_with("no credentials"), "{refusal}");
+            let rejection = rejection(url, &[], &others).expect(url);
+            assert!(rejection.starts_with("no credentials"), "{rejection}");
         }
     }
 
     #[test]
-    fn unknown_options_are_refused_and_unknown_variables_ignored() {
+    fn unknown_options_are_rejected_and_unknown_variables_ignored() {
         let key = [
             ("AWS_ACCESS_KEY_ID", "a"),
             ("AWS_SECRET_ACCESS_KEY", "b"),
             ("AWS_PAGER", "less"),
             ("AWS_USE_FIPS_ENDPOINT", "false"),
         ];
-        assert_eq!(refusal("s3://a", &[("region", "eu")], &key), None);
-        let refusal = refusal("s3://a", &[("regoin", "eu")], &key).expect("refused");
-        assert!(refusal.contains("no option regoin"), "{refusal}");
+        assert_eq!(rejection("s3://a", &[("region", "eu")], &key), None);
+        let rejection = rejection("s3://a", &[("regoin", "eu")], &key).expect("refused");
+        assert!(rejection.contains("no option regoin"), "{rejection}");
     }
 
     #[test]
-    fn values_that_fit_into_no_request_are_refused() {
+    fn values_that_fit_into_no_request_are_rejected() {
         for (name, value, says) in [
             ("endpoint", "127.0.0.1:9000", "is not a URL"),
             ("endpoint", "http://a b", "is not a URL"),
@@ -406,8 +410,8 @@ mod tests {
             ("region", "eu 1", "not allowed"),
             ("access_key_id", "a\nb", "not allowed"),
         ] {
-            let refusal = refusal("s3://a", &[(name, value)], &[]).expect(value);
-            assert!(refusal.contains(says), "{refusal}");
+            let rejection = rejection("s3://a", &[(name, value)], &[]).expect(value);
+            assert!(rejection.contains(says), "{rejection}");
         }
     }
 }

@@ -74,9 +74,9 @@ pub enum ApiError {
     /// The object exists already, or has changed since it was read.
     #[error("{0}")]
     Conflict(String),
-    /// Any other refusal.
+    /// Any other rejection.
     #[error("the Kubernetes API server returned status {status}: {message}")]
-    Refused {
+    Rejected {
         /// The HTTP status.
         status: u16,
         /// The server's reason.
@@ -146,7 +146,7 @@ impl ApiServer {
         name: &str,
     ) -> Result<Option<T>, ApiError> {
         match self.send(Method::GET, resource, Some(name), None).await {
-            Err(ApiError::Refused { status: 404, .. }) => Ok(None),
+            Err(ApiError::Rejected { status: 404, .. }) => Ok(None),
             sent => sent.and_then(|body| self.parse(&body)).map(Some),
         }
     }
@@ -194,7 +194,7 @@ impl ApiServer {
             let sent = self.send_once(&method, resource, name, body).await;
             let may_retry = match &sent {
                 Err(ApiError::Unreachable { .. }) => true,
-                Err(ApiError::Refused { status, .. }) => {
+                Err(ApiError::Rejected { status, .. }) => {
                     *status == StatusCode::TOO_MANY_REQUESTS || *status >= 500
                 }
                 _ => false,
@@ -240,7 +240,7 @@ impl ApiServer {
         if status.is_success() {
             return Ok(response.into_body());
         }
-        /// The object with which the API server explains a refusal.
+        /// The object with which the API server explains a rejection.
         #[derive(Deserialize)]
         struct StatusObject {
             message: String,
@@ -252,7 +252,7 @@ impl ApiServer {
         Err(match status {
             StatusCode::FORBIDDEN => ApiError::Forbidden(message),
             StatusCode::CONFLICT => ApiError::Conflict(message),
-            _ => ApiError::Refused {
+            _ => ApiError::Rejected {
                 status: status.as_u16(),
                 message,
             },

@@ -10,7 +10,7 @@ use wire::{NodeState, set_node_state_request as request};
 
 use super::api_server::{ApiServer, ApiServerArgs, Resource};
 use super::container_log::ContainerLog;
-use super::stateful_set::{Fate, StatefulSet, fate, number_of};
+use super::stateful_set::{PodOutlook, StatefulSet, fate, number_of};
 use crate::exit_code::{Failure, Outcome};
 use crate::operate::Connection;
 use crate::session::Session;
@@ -119,9 +119,9 @@ async fn leave(args: &LeaveArgs, pod: &str, log: &mut Log<'_, '_>) -> End {
         Err(error) => return End::Stays(format!("it is not known whether it returns: {error}")),
     };
     let (why, all_go) = match fate(found.as_ref(), number) {
-        Fate::Returns(why) => return End::Stays(why),
-        Fate::ScaledDown(why) => (why, false),
-        Fate::Deleted(why) => (why, true),
+        PodOutlook::Returns(why) => return End::Stays(why),
+        PodOutlook::ScaledDown(why) => (why, false),
+        PodOutlook::Deleted(why) => (why, true),
     };
     let goes = |number: u32| all_go || found.as_ref().is_some_and(|found| found.removes(number));
     let departure = Departure { set, pod, number };
@@ -164,7 +164,7 @@ impl Departure<'_> {
                     "{why}, and no node remains for its data"
                 )));
             }
-            // One after the other, because the cluster refuses only those without which it would be too small.
+            // One after the other, because the cluster rejects only those without which it would be too small.
             if !self.has_to_wait(&cluster, &goes) || Instant::now() >= deadline {
                 break;
             }

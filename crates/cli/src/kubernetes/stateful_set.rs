@@ -55,7 +55,7 @@ struct Retention {
 
 /// Whether a pod that stops will return, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum PodOutlook {
     /// It returns with its data.
     Returns(String),
     /// It does not return. Other pods of the StatefulSet do, except for those of [`StatefulSet::removes`].
@@ -75,9 +75,11 @@ impl StatefulSet {
 
 /// Returns what happens to the pod with this number after it has stopped. `set` is `None` if the StatefulSet does not
 /// exist.
-pub(super) fn fate(set: Option<&StatefulSet>, number: u32) -> Fate {
+pub(super) fn fate(set: Option<&StatefulSet>, number: u32) -> PodOutlook {
     let Some(set) = set else {
-        return Fate::Returns("the StatefulSet is deleted, and its claims may be kept".to_owned());
+        return PodOutlook::Returns(
+            "the StatefulSet is deleted, and its claims may be kept".to_owned(),
+        );
     };
     let finalizers = &set.metadata.finalizers;
     if set.metadata.deletion_timestamp.is_some()
@@ -86,20 +88,20 @@ pub(super) fn fate(set: Option<&StatefulSet>, number: u32) -> Fate {
         let policy = &set.spec.persistent_volume_claim_retention_policy;
         return match policy.when_deleted.as_deref() {
             Some(CLAIMS_DELETED) => {
-                Fate::Deleted("the StatefulSet is being deleted with its claims".to_owned())
+                PodOutlook::Deleted("the StatefulSet is being deleted with its claims".to_owned())
             }
-            _ => Fate::Returns(
+            _ => PodOutlook::Returns(
                 "the StatefulSet is being deleted, but its claims are kept".to_owned(),
             ),
         };
     }
     match set.spec.replicas {
-        Some(0) => Fate::Returns("the StatefulSet is scaled to zero".to_owned()),
+        Some(0) => PodOutlook::Returns("the StatefulSet is scaled to zero".to_owned()),
         _ if set.removes(number) => {
             let replicas = set.spec.replicas.unwrap_or(1);
-            Fate::ScaledDown(format!("the StatefulSet is scaled to {replicas}"))
+            PodOutlook::ScaledDown(format!("the StatefulSet is scaled to {replicas}"))
         }
-        _ => Fate::Returns("the StatefulSet keeps this pod".to_owned()),
+        _ => PodOutlook::Returns("the StatefulSet keeps this pod".to_owned()),
     }
 }
 
@@ -120,9 +122,9 @@ mod tests {
     fn fate_in(set: Value, number: u32) -> &'static str {
         let set: StatefulSet = serde_json::from_value(set).expect("valid");
         match fate(Some(&set), number) {
-            Fate::Returns(_) => "returns",
-            Fate::ScaledDown(_) => "scaled down",
-            Fate::Deleted(_) => "deleted",
+            PodOutlook::Returns(_) => "returns",
+            PodOutlook::ScaledDown(_) => "scaled down",
+            PodOutlook::Deleted(_) => "deleted",
         }
     }
 
@@ -168,7 +170,7 @@ mod tests {
             let case = format!("number {number} of {set}");
             assert_eq!(fate_in(set, number), expected, "{case}");
         }
-        assert!(matches!(fate(None, 0), Fate::Returns(_)));
+        assert!(matches!(fate(None, 0), PodOutlook::Returns(_)));
     }
 
     #[test]

@@ -134,7 +134,7 @@ async fn show(
 ) -> Result<(), Failure> {
     let signed_in: SignedIn = Api::of(endpoint)?.get("/api/v1/session", &[]).await?;
     if let (None, Some(problem)) = (&signed_in.subject, &signed_in.problem) {
-        return Err(Failure::new(FailureKind::Refused, problem.clone()));
+        return Err(Failure::new(FailureKind::Rejected, problem.clone()));
     }
     let table = described(&signed_in);
     session.say(target.output, shown(&signed_in, table))

@@ -305,7 +305,7 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
         if plan.complete && plan.eligible == 0 {
             let action = request.action.name();
             return Err(Failure::new(
-                FailureKind::Refused,
+                FailureKind::Rejected,
                 format!("nothing was changed; there is no instance to {action}"),
             ));
         }

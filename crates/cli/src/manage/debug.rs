@@ -67,7 +67,7 @@ async fn bundle(api: &Api) -> Value {
             }
             all.into()
         }
-        Err(failure) => refusal(&failure),
+        Err(failure) => rejection(&failure),
     };
     bundle.insert("hubs".to_owned(), hubs);
     bundle.into()
@@ -78,7 +78,7 @@ async fn parts(api: &Api, path: &str, names: &[&str]) -> Map<String, Value> {
     for name in names {
         let part = api.get(&format!("{path}/{name}"), &[]).await;
         let part = part.and_then(|part| redacted(name, part));
-        let part = part.unwrap_or_else(|failure| refusal(&failure));
+        let part = part.unwrap_or_else(|failure| rejection(&failure));
         parts.insert((*name).to_owned(), part);
     }
     parts
@@ -104,6 +104,6 @@ fn redacted(name: &str, part: Value) -> Result<Value, Failure> {
     }
 }
 
-fn refusal(failure: &Failure) -> Value {
+fn rejection(failure: &Failure) -> Value {
     json!({ "error": failure.to_string() })
 }

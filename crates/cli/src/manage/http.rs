@@ -15,10 +15,10 @@ use crate::target::{InHub, Target};
 
 /// Longer than any call takes, even one that searches very many instances.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// The maximum number of retries of a request that the server refused with status 429 (too many requests).
+/// The maximum number of retries of a request that the server rejected with status 429 (too many requests).
 const RETRIES_MAX: u32 = 10;
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// Maximum length of a text that is taken for the reason of a refusal.
+/// Maximum length of a text that is taken for the reason of a rejection.
 const REASON_MAX: usize = 200;
 
 /// The most entities that the API returns per page.
@@ -187,7 +187,7 @@ impl Api {
             Ok(ErrorBody { error }) if error.field.as_deref() == Some(field) => {
                 Ok(Err(error.message))
             }
-            _ => Err(self.refused(path, status, &answer)),
+            _ => Err(self.rejected(path, status, &answer)),
         }
     }
 
@@ -218,7 +218,7 @@ impl Api {
         if status.is_success() {
             Ok(answer)
         } else {
-            Err(self.refused(path, status, &answer))
+            Err(self.rejected(path, status, &answer))
         }
     }
 
@@ -285,7 +285,7 @@ impl Api {
     }
 
     /// Converts an error response to a failure with an exit code and a message for the user.
-    fn refused(&self, path: &str, status: StatusCode, answer: &[u8]) -> Failure {
+    fn rejected(&self, path: &str, status: StatusCode, answer: &[u8]) -> Failure {
         let url = &self.url;
         let unsupported =
             format!("the server at {url} does not support {path}: it is a different release");
@@ -307,7 +307,7 @@ impl Api {
             | ErrorCode::PermissionDenied
             | ErrorCode::Unauthenticated
             | ErrorCode::ReadOnly
-            | ErrorCode::ForbiddenOrigin => FailureKind::Refused,
+            | ErrorCode::ForbiddenOrigin => FailureKind::Rejected,
             ErrorCode::Unavailable => FailureKind::Unreachable,
             ErrorCode::UnsupportedMediaType
             | ErrorCode::TooManyRequests

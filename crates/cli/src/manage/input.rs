@@ -76,8 +76,8 @@ mod tests {
         };
         assert_eq!(text(" {\"a\": 1}\n", false), Ok(Some("{\"a\": 1}".into())));
         assert_eq!(text("hello", true), Ok(Some("hello".into())));
-        let refused = text("hello", false).expect_err("no JSON");
-        assert!(refused.message.contains("--raw"), "{}", refused.message);
+        let rejected = text("hello", false).expect_err("no JSON");
+        assert!(rejected.message.contains("--raw"), "{}", rejected.message);
         assert_eq!(Input::default().text(), Ok(None));
     }
 

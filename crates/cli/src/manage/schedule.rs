@@ -266,7 +266,7 @@ async fn change(
         ScheduleOutcome::Rejected => {
             let reason = reason("the worker rejected the change");
             let message = format!("cannot {verb} schedule {id}: {reason}");
-            return Err(Failure::new(FailureKind::Refused, message));
+            return Err(Failure::new(FailureKind::Rejected, message));
         }
     };
     session.say(named.target.target.output, shown(&change, table))?;
@@ -337,7 +337,7 @@ async fn cancel_backfill(
         ScheduleOutcome::Queued => format!("{id}: cancellation queued; {reason}"),
         ScheduleOutcome::Rejected => {
             let message = format!("cannot cancel the backfill of schedule {id}: {reason}");
-            return Err(Failure::new(FailureKind::Refused, message));
+            return Err(Failure::new(FailureKind::Rejected, message));
         }
     };
     session.say(named.target.target.output, shown(&change, table))?;

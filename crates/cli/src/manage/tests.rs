@@ -271,7 +271,7 @@ async fn waiting_ends_with_the_instance_and_the_exit_code_shows_the_outcome() {
 }
 
 #[tokio::test]
-async fn refusals_say_what_to_do_and_have_codes() {
+async fn rejections_say_what_to_do_and_have_codes() {
     for (status, kind, code) in [
         (400, "invalid_argument", 2),
         (404, "not_found", 3),
@@ -291,7 +291,7 @@ async fn refusals_say_what_to_do_and_have_codes() {
 }
 
 #[tokio::test]
-async fn the_text_of_another_refusal_is_shown() {
+async fn the_text_of_another_rejection_is_shown() {
     let api = FakeApi::start().await;
     api.answer(400, json!("this port needs TLS"));
     let ended = typed(&api, &["instance", "suspend", "a"]).await;
@@ -441,12 +441,12 @@ async fn only_the_new_key_is_on_standard_output() {
 }
 
 #[tokio::test]
-async fn a_refused_credential_is_a_refusal() {
+async fn a_rejected_credential_is_a_rejection() {
     let api = FakeApi::start().await;
-    let refused = json!({
+    let rejected = json!({
         "credential": "none", "clusterRights": [], "hubRights": [], "problem": "the token expired 3m ago",
     });
-    api.answer(200, refused);
+    api.answer(200, rejected);
     let ended = typed(&api, &["auth", "whoami"]).await;
     assert_eq!(
         (ended.code, &*ended.message),

@@ -133,7 +133,7 @@ impl Connection {
     pub(super) async fn seal(&mut self, wait: Duration) -> Result<u64, Failure> {
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
         let sealed = self.client.seal(wire::SealRequest { wait_ms }).await;
-        let sealed = sealed.map_err(|status| refused(&self.url, &status))?;
+        let sealed = sealed.map_err(|status| rejected(&self.url, &status))?;
         Ok(sealed.into_inner().unfinished)
     }
 
@@ -141,7 +141,7 @@ impl Connection {
         let unsealed = self.client.unseal(wire::UnsealRequest {}).await;
         unsealed
             .map(drop)
-            .map_err(|status| refused(&self.url, &status))
+            .map_err(|status| rejected(&self.url, &status))
     }
 
     /// Starts a backup and returns the stream of its parts. The caller converts errors of the stream with [`refused`].
@@ -149,7 +149,7 @@ impl Connection {
         let begun = self.client.backup(wire::BackupRequest {}).await;
         begun
             .map(Response::into_inner)
-            .map_err(|status| refused(&self.url, &status))
+            .map_err(|status| rejected(&self.url, &status))
     }
 }
 
@@ -159,7 +159,7 @@ async fn answer<T>(
 ) -> Result<T, Failure> {
     match tokio::time::timeout(CALL_TIMEOUT, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(refused(url, &status)),
+        Ok(Err(status)) => Err(rejected(url, &status)),
         Err(_) => Err(unreachable(
             url,
             &format!(
@@ -171,12 +171,12 @@ async fn answer<T>(
 }
 
 /// Converts a gRPC status to a failure with an exit code and a message for the user.
-pub(super) fn refused(url: &str, status: &Status) -> Failure {
+pub(super) fn rejected(url: &str, status: &Status) -> Failure {
     let kind = match status.code() {
         Code::Unavailable | Code::DeadlineExceeded => FailureKind::Unreachable,
         Code::NotFound => FailureKind::NotFound,
         Code::FailedPrecondition | Code::PermissionDenied | Code::Unauthenticated => {
-            FailureKind::Refused
+            FailureKind::Rejected
         }
         Code::InvalidArgument => FailureKind::Mistyped,
         _ => FailureKind::Failed,

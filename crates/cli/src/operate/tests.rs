@@ -308,7 +308,7 @@ async fn messages_of_the_server_are_printed() {
         (tonic::Status::unimplemented(""), 1, "a different release"),
     ] {
         let mut cluster = cluster();
-        cluster.refuse(status);
+        cluster.reject(status);
         let ended = against(&cluster, &["node", "drain", "n1"]).await;
         assert_eq!(ended.code(), code);
         assert!(ended.message().contains(says), "{}", ended.message());
@@ -490,7 +490,7 @@ async fn a_cluster_is_waited_for_until_it_is_healthy() {
 }
 
 #[test]
-fn wrong_command_lines_are_refused() {
+fn wrong_command_lines_are_rejected() {
     for words in [
         &["node", "drain"][..],
         &["node", "drain", "n1", "--timeout", "1s"],

@@ -37,7 +37,7 @@ pub(super) struct Episode {
 
 /// Why an episode has no outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Refused {
+pub(super) enum Rejected {
     /// No orchestrator is registered under the name of the orchestration.
     #[error("the orchestrator is not registered at this worker")]
     UnknownOrchestrator,
@@ -56,7 +56,7 @@ pub(super) fn run(
     history: Vec<HistoryEvent>,
     mut messages: Vec<HistoryEvent>,
     now: Timestamp,
-) -> Result<Episode, Refused> {
+) -> Result<Episode, Rejected> {
     // `ExecutionRewound` reports a change that the server has made to the history, which already contains the event.
     messages.retain(|message| !matches!(message.event_type, Some(EventType::ExecutionRewound(_))));
     let now = latest(&history, &messages, now);
@@ -77,7 +77,7 @@ pub(super) fn run(
             }
         }
     }
-    Err(Refused::Endless)
+    Err(Rejected::Endless)
 }
 
 impl Episode {
@@ -89,7 +89,7 @@ impl Episode {
         instance_id: &str,
         messages: Vec<HistoryEvent>,
         now: Timestamp,
-    ) -> Result<Option<Vec<HistoryEvent>>, Refused> {
+    ) -> Result<Option<Vec<HistoryEvent>>, Rejected> {
         let past = self.history.len();
         let opened = EventType::OrchestratorStarted(OrchestratorStartedEvent {});
         self.history.push(event_at(now, opened));
@@ -105,7 +105,7 @@ impl Episode {
 
         let orchestrator = registry
             .find_orchestrator(&decider.started.name)
-            .ok_or(Refused::UnknownOrchestrator)?;
+            .ok_or(Rejected::UnknownOrchestrator)?;
         let turn = Turn {
             instance_id,
             past: &self.history[..past],

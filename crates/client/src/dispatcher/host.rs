@@ -54,7 +54,7 @@ pub(super) struct Host {
 #[derive(Debug, thiserror::Error)]
 enum Unanswered {
     #[error(transparent)]
-    Refused(#[from] episode::Refused),
+    Rejected(#[from] episode::Rejected),
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("the work item is for a name or of a kind that this worker does not handle")]

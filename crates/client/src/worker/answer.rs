@@ -20,7 +20,7 @@ use crate::{
 
 /// The state that all jobs of a worker share.
 #[derive(Debug)]
-pub(super) struct Answerer<H> {
+pub(super) struct Responder<H> {
     pub(super) client: Client,
     pub(super) host: H,
     pub(super) history: History,
@@ -37,7 +37,7 @@ impl From<CallError> for Unanswered {
     }
 }
 
-impl<H: Host> Service for Answerer<H> {
+impl<H: Host> Service for Responder<H> {
     async fn open(&self, request: GetWorkItemsRequest) -> Result<WorkItemStream, CallError> {
         self.client.work_items(request).await
     }
@@ -89,7 +89,7 @@ impl<H: Host> Service for Answerer<H> {
     }
 }
 
-impl<H: Host> Answerer<H> {
+impl<H: Host> Responder<H> {
     async fn settle(
         &self,
         answered: Result<(), Unanswered>,

@@ -91,7 +91,7 @@ impl Worker {
         let stop = CancellationToken::new();
         let totals = Arc::<totals::Counters>::default();
         let request = stream::request_for(&host, slots, history);
-        let server = answer::Answerer {
+        let server = answer::Responder {
             client,
             host,
             history,

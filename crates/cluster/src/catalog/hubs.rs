@@ -12,7 +12,7 @@ use std::time::Duration;
 use longhaul_limiter::{Change, HubQueues, QUEUES_MAX};
 use longhaul_types::{HubId, HubName, OnCodeMismatch, limits};
 
-use super::Refusal;
+use super::Rejection;
 
 /// A task hub that exists.
 #[derive(Clone, Debug)]
@@ -111,16 +111,16 @@ pub struct Hubs {
 }
 
 impl Hubs {
-    pub(super) fn create(&mut self, name: HubName) -> Result<HubId, Refusal> {
+    pub(super) fn create(&mut self, name: HubName) -> Result<HubId, Rejection> {
         match self.get(&name) {
             Some(hub) => Ok(hub.id),
             None => self.add(name, Default::default()),
         }
     }
 
-    pub(super) fn recreate(&mut self, name: HubName) -> Result<HubId, Refusal> {
+    pub(super) fn recreate(&mut self, name: HubName) -> Result<HubId, Rejection> {
         // The old hub counts until its content is removed, so replacing it needs room for one more. This is checked
-        // first, because the old hub must not be deleted if the new one is refused.
+        // first, because the old hub must not be deleted if the new one is rejected.
         let listed = self.get(&name).is_some();
         if self.len() + usize::from(listed) > limits::HUBS_MAX {
             return Err(full(&name));
@@ -145,15 +145,15 @@ impl Hubs {
         name: &HubName,
         base: Option<u64>,
         change: Change,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let all: usize = self.list().map(|hub| hub.queues.all().len()).sum();
         let hub = self.by_folded_name.get_mut(&name.folded());
         let hub = hub
             .filter(|hub| base.is_none_or(|it| it == hub.queues.revision()))
-            .ok_or(Refusal::QueuesChanged)?;
+            .ok_or(Rejection::QueuesChanged)?;
         let changed = hub.queues.changed(change);
         if all - hub.queues.all().len() + changed.all().len() > QUEUES_MAX {
-            return Err(Refusal::QueuesFull);
+            return Err(Rejection::QueuesFull);
         }
         hub.queues = Arc::new(changed);
         Ok(())
@@ -199,7 +199,7 @@ impl Hubs {
         &mut self,
         name: HubName,
         (settings, queues): (HubSettings, Arc<HubQueues>),
-    ) -> Result<HubId, Refusal> {
+    ) -> Result<HubId, Rejection> {
         if self.len() >= limits::HUBS_MAX {
             return Err(full(&name));
         }
@@ -218,8 +218,8 @@ impl Hubs {
     }
 }
 
-fn full(name: &HubName) -> Refusal {
-    Refusal::HubsFull {
+fn full(name: &HubName) -> Rejection {
+    Rejection::HubsFull {
         name: name.as_str().into(),
     }
 }

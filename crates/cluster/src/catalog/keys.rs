@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use longhaul_auth::{KeyId, KeyRecord, Predecessor, Revocations, Revoke, RevokeKind};
 use longhaul_types::limits;
 
-use super::{Command, Refusal};
+use super::{Command, Rejection};
 
 /// The keys of the cluster, and the credentials that were ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,9 +17,9 @@ pub struct Keys {
 }
 
 impl Keys {
-    pub(super) fn put(&mut self, key: KeyRecord) -> Result<(), Refusal> {
+    pub(super) fn put(&mut self, key: KeyRecord) -> Result<(), Rejection> {
         if self.by_id.len() >= limits::KEYS_MAX && !self.by_id.contains_key(&key.id) {
-            return Err(Refusal::KeysFull {
+            return Err(Rejection::KeysFull {
                 name: key.name.into(),
             });
         }

@@ -10,7 +10,7 @@ use std::fmt;
 
 use longhaul_types::NodeId;
 
-use super::Refusal;
+use super::Rejection;
 
 /// The addresses of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,21 +93,21 @@ pub struct Members {
 
 impl Members {
     /// Adds a node, or updates the member with the same data directory. A node that has left gets
-    /// [`Refusal::NoMember`].
-    pub(super) fn join(&mut self, join: Join) -> Result<NodeId, Refusal> {
+    /// [`Rejection::NoMember`].
+    pub(super) fn join(&mut self, join: Join) -> Result<NodeId, Rejection> {
         let known = self
             .all
             .iter_mut()
             .find(|(_, member)| member.described.directory == join.directory);
         if let Some((node, member)) = known {
             if member.state == MemberState::Gone {
-                return Err(Refusal::NoMember(*node));
+                return Err(Rejection::NoMember(*node));
             }
             member.described = join;
             return Ok(*node);
         }
         if let Some(node) = self.named(&join.name) {
-            return Err(Refusal::NameTaken {
+            return Err(Rejection::NameTaken {
                 name: join.name,
                 node,
             });
@@ -116,7 +116,7 @@ impl Members {
     }
 
     /// Adds a node like [`Members::join`], except that a `node` with the same name loses the name and starts to leave.
-    pub(super) fn replace(&mut self, join: Join, node: NodeId) -> Result<NodeId, Refusal> {
+    pub(super) fn replace(&mut self, join: Join, node: NodeId) -> Result<NodeId, Rejection> {
         let known = self.by_directory(join.directory).is_some();
         if known || self.named(&join.name) != Some(node) {
             return self.join(join);
@@ -163,12 +163,12 @@ impl Members {
         found.map(|(node, _)| *node)
     }
 
-    pub(super) fn set_state(&mut self, node: NodeId, state: MemberState) -> Result<(), Refusal> {
+    pub(super) fn set_state(&mut self, node: NodeId, state: MemberState) -> Result<(), Rejection> {
         let member = self.all.get_mut(&node);
-        let member = member.ok_or(Refusal::NoMember(node))?;
+        let member = member.ok_or(Rejection::NoMember(node))?;
         if member.state != state && !member.state.may_become(state) {
             let from = member.state;
-            return Err(Refusal::State {
+            return Err(Rejection::State {
                 node,
                 from,
                 to: state,

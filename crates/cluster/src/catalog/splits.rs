@@ -6,7 +6,7 @@
 
 use longhaul_types::{PartitionId, PartitionMap};
 
-use super::{Catalog, Plan, Refusal, Reply};
+use super::{Catalog, Plan, Rejection, Reply};
 
 /// The split of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Catalog {
             .is_some_and(|it| it.parent == partition || it.child == partition)
     }
 
-    pub(super) fn begin_split(&mut self, split: Split) -> Result<Reply, Refusal> {
+    pub(super) fn begin_split(&mut self, split: Split) -> Result<Reply, Rejection> {
         let Split { parent, child } = split;
         if self.split() == Some(split) || self.map.parent(child) == Some(parent) {
             return Ok(Reply::Done);
@@ -60,27 +60,27 @@ impl Catalog {
             .filter(|it| it.moving.is_none() && !it.voters.is_empty());
         let plan = plan
             .filter(|_| is_next && !self.has_legacy_placement())
-            .ok_or(Refusal::Outdated(parent))?;
+            .ok_or(Rejection::Outdated(parent))?;
         self.plans.push(plan.of_child());
         self.splitting = Some(parent);
         Ok(Reply::Done)
     }
 
-    pub(super) fn end_split(&mut self, split: Split) -> Result<Reply, Refusal> {
+    pub(super) fn end_split(&mut self, split: Split) -> Result<Reply, Rejection> {
         if let Some(map) = self.next_map().filter(|_| self.split() == Some(split)) {
             (self.map, self.splitting) = (map, None);
         }
         match self.map.parent(split.child) == Some(split.parent) {
             true => Ok(Reply::Done),
-            false => Err(Refusal::Outdated(split.parent)),
+            false => Err(Rejection::Outdated(split.parent)),
         }
     }
 
-    pub(super) fn restore_splits(&mut self, parents: Vec<PartitionId>) -> Result<Reply, Refusal> {
+    pub(super) fn restore_splits(&mut self, parents: Vec<PartitionId>) -> Result<Reply, Rejection> {
         let map = PartitionMap::new(self.spec.partitions, parents);
         let map =
             map.filter(|it| self.splitting.is_none() && it.with_only(self.map.count()) == self.map);
-        let map = map.ok_or(Refusal::Outdated(PartitionId(0)))?;
+        let map = map.ok_or(Rejection::Outdated(PartitionId(0)))?;
         for parent in &map.parents()[self.map.parents().len()..] {
             self.plans
                 .push(self.plans[usize::from(parent.0)].of_child());

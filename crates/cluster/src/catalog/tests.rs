@@ -37,11 +37,11 @@ fn a_directory_is_a_node_and_a_name_belongs_to_one_at_a_time() {
     assert_eq!(joined(1, "a"), Reply::Joined(NodeId(1)));
     assert_eq!(joined(1, "elsewhere"), Reply::Joined(NodeId(1)));
     // Another directory is another node, and needs a name of its own.
-    let taken = Refusal::NameTaken {
+    let taken = Rejection::NameTaken {
         name: "b".into(),
         node: NodeId(2),
     };
-    assert_eq!(joined(3, "b"), Reply::Refused(taken));
+    assert_eq!(joined(3, "b"), Reply::Rejected(taken));
     assert_eq!(joined(3, "a"), Reply::Joined(NodeId(3)));
 }
 
@@ -52,16 +52,16 @@ fn an_id_is_never_reused_and_a_node_that_left_cannot_join_again() {
     let node = NodeId(1);
     let set = |state| Command::SetState { node, state };
     apply(Command::Join(join(1, "a")));
-    let refused = Refusal::State {
+    let rejected = Rejection::State {
         node,
         from: MemberState::Active,
         to: MemberState::Gone,
     };
-    assert_eq!(apply(set(MemberState::Gone)), Reply::Refused(refused));
+    assert_eq!(apply(set(MemberState::Gone)), Reply::Rejected(rejected));
     for state in [MemberState::Leaving, MemberState::Gone, MemberState::Gone] {
         assert_eq!(apply(set(state)), Reply::Done, "{state}");
     }
-    let gone = Reply::Refused(Refusal::NoMember(node));
+    let gone = Reply::Rejected(Rejection::NoMember(node));
     assert_eq!(apply(Command::Join(join(1, "a"))), gone);
     assert_eq!(apply(Command::Join(join(2, "a"))), Reply::Joined(NodeId(2)));
     let unknown = Command::SetState {
@@ -69,7 +69,7 @@ fn an_id_is_never_reused_and_a_node_that_left_cannot_join_again() {
         state: MemberState::Draining,
     };
     let unknown = apply(unknown);
-    assert_eq!(unknown, Reply::Refused(Refusal::NoMember(NodeId(9))));
+    assert_eq!(unknown, Reply::Rejected(Rejection::NoMember(NodeId(9))));
 }
 
 #[test]
@@ -81,8 +81,8 @@ fn a_node_with_replicas_cannot_be_gone() {
     catalog.apply(Command::Want { replicas });
     let set = |state| Command::SetState { node, state };
     assert_eq!(catalog.apply(set(MemberState::Leaving)), Reply::Done);
-    let held = Refusal::HoldsReplicas { node, left: 2 };
-    assert_eq!(catalog.apply(set(MemberState::Gone)), Reply::Refused(held));
+    let held = Rejection::HoldsReplicas { node, left: 2 };
+    assert_eq!(catalog.apply(set(MemberState::Gone)), Reply::Rejected(held));
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_move_takes_its_three_steps_in_order_and_each_may_be_repeated() {
         partition,
         voters: voters.to_vec(),
     };
-    let outdated = Reply::Refused(Refusal::Outdated(partition));
+    let outdated = Reply::Rejected(Rejection::Outdated(partition));
     let other = Move { add, remove: None };
     let step = |change| Command::Move { partition, change };
     assert_eq!(catalog.apply(switch.clone()), outdated);
@@ -135,7 +135,7 @@ fn a_move_takes_its_three_steps_in_order_and_each_may_be_repeated() {
     };
     assert_eq!(
         catalog.apply(nowhere),
-        Reply::Refused(Refusal::Outdated(PartitionId(2)))
+        Reply::Rejected(Rejection::Outdated(PartitionId(2)))
     );
 }
 
@@ -199,9 +199,9 @@ fn hubs_are_limited_and_doomed_ones_count() {
     for number in 0..longhaul_types::limits::HUBS_MAX {
         hubs.create(hub(&format!("h{number}"))).expect("room");
     }
-    let full = |result: Result<HubId, Refusal>| {
+    let full = |result: Result<HubId, Rejection>| {
         assert!(
-            matches!(result, Err(Refusal::HubsFull { .. })),
+            matches!(result, Err(Rejection::HubsFull { .. })),
             "{result:?}"
         );
     };

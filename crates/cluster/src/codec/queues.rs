@@ -162,7 +162,7 @@ mod tests {
     use longhaul_types::HubName;
 
     use super::*;
-    use crate::catalog::{Catalog, Command, Refusal, Reply};
+    use crate::catalog::{Catalog, Command, Rejection, Reply};
     use crate::codec::hubs::{hubs, hubs_message};
     use crate::{decode_commands, encode_commands};
 
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(catalog.apply(command.clone()), Reply::Done);
         assert_eq!(
             catalog.apply(command),
-            Reply::Refused(Refusal::QueuesChanged)
+            Reply::Rejected(Rejection::QueuesChanged)
         );
         assert_eq!(
             hubs(hubs_message(&catalog.hubs)).as_ref(),

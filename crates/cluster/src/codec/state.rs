@@ -27,7 +27,7 @@ use crate::meta::State;
 const FORMAT: u32 = 1;
 
 /// Releases that do not know keys would drop them from the state without notice. They cannot decode this element, so they
-/// refuse the state instead.
+/// reject the state instead.
 const UNREADABLE_WITHOUT_KEYS: proto::Answered = proto::Answered {
     request: None,
     reply: None,

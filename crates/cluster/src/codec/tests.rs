@@ -1,4 +1,4 @@
-//! Encodings round trip, match their golden bytes, and are refused if damaged.
+//! Encodings round trip, match their golden bytes, and are rejected if damaged.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use proptest::{collection, option, prelude::*};
 use super::*;
 use crate::catalog::{
     Addresses, Catalog, ClusterSpec, Command, Hub, HubSetting, HubSettings, Hubs, Join, Keep, Keys,
-    Member, MemberState, Members, Move, Phase, Plan, Refusal, Reply,
+    Member, MemberState, Members, Move, Phase, Plan, Rejection, Reply,
 };
 use crate::meta::{RequestId, State};
 
@@ -147,37 +147,37 @@ fn commands() -> Vec<(&'static str, Command)> {
 
 fn replies() -> Vec<(&'static str, Reply)> {
     let node = NodeId(300);
-    let refused = [
-        ("founded", Refusal::Founded(7)),
-        ("unfounded", Refusal::Unfounded),
-        ("no-member", Refusal::NoMember(node)),
+    let rejected = [
+        ("founded", Rejection::Founded(7)),
+        ("unfounded", Rejection::Unfounded),
+        ("no-member", Rejection::NoMember(node)),
         (
             "name-taken",
-            Refusal::NameTaken {
+            Rejection::NameTaken {
                 name: "a".into(),
                 node,
             },
         ),
         (
             "state",
-            Refusal::State {
+            Rejection::State {
                 node,
                 from: MemberState::Gone,
                 to: MemberState::Active,
             },
         ),
-        ("holds-replicas", Refusal::HoldsReplicas { node, left: 4 }),
-        ("outdated", Refusal::Outdated(PartitionId(5))),
-        ("hubs-full", Refusal::HubsFull { name: "b".into() }),
-        ("keys-full", Refusal::KeysFull { name: "c".into() }),
+        ("holds-replicas", Rejection::HoldsReplicas { node, left: 4 }),
+        ("outdated", Rejection::Outdated(PartitionId(5))),
+        ("hubs-full", Rejection::HubsFull { name: "b".into() }),
+        ("keys-full", Rejection::KeysFull { name: "c".into() }),
     ];
-    let refused = refused.map(|(name, refusal)| (name, Reply::Refused(refusal)));
+    let rejected = rejected.map(|(name, rejection)| (name, Reply::Rejected(rejection)));
     let mut replies = vec![
         ("done", Reply::Done),
         ("joined", Reply::Joined(node)),
         ("hub", Reply::Hub(HubId(9))),
     ];
-    replies.extend(refused);
+    replies.extend(rejected);
     replies
 }
 
@@ -279,7 +279,7 @@ fn released_bytes_still_decode() {
 
 /// Releases that do not know keys need the request of each reply.
 #[test]
-fn earlier_releases_refuse_a_state_with_keys() {
+fn earlier_releases_reject_a_state_with_keys() {
     let has_all_requests = |state: &State| {
         let message: proto::State = decode("a state", &encode_state(state)).expect("valid");
         message.answered.iter().all(|it| it.request.is_some())
@@ -292,7 +292,7 @@ fn earlier_releases_refuse_a_state_with_keys() {
 }
 
 #[test]
-fn a_damaged_file_is_refused() {
+fn a_damaged_file_is_rejected() {
     let file = encode_file(&encode_state(&state()));
     assert_eq!(decode_file(&file), Ok(encode_state(&state())));
     for at in 0..file.len() {
@@ -304,7 +304,7 @@ fn a_damaged_file_is_refused() {
 }
 
 #[test]
-fn invalid_messages_are_refused() {
+fn invalid_messages_are_rejected() {
     let entry = |command| entry_message(REQUEST, &command);
     let mut unknown = entry(Command::Join(join()));
     unknown.command = Some(proto::Command { kind: None });
@@ -485,7 +485,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in collection::vec(any::<u8>(), 0..64)) {
+    fn any_bytes_are_read_or_rejected(bytes in collection::vec(any::<u8>(), 0..64)) {
         drop(decode_entry(&bytes));
         drop(decode_state(&bytes));
         prop_assert!(decode_file(&bytes).is_err());

@@ -12,7 +12,7 @@ pub(super) struct Seen<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict<'a> {
+pub(super) enum FormationStep<'a> {
     /// Join through one of these members of a cluster.
     Join(Vec<&'a Peer>),
     /// Found a cluster with these nodes, in this order.
@@ -27,10 +27,10 @@ pub(super) fn decide<'a>(
     me: &Join,
     names: &[Box<str>],
     seen: &[Seen<'a>],
-) -> Result<Verdict<'a>, FormationError> {
+) -> Result<FormationStep<'a>, FormationError> {
     let members = members(seen)?;
     if !members.is_empty() {
-        return Ok(Verdict::Join(members));
+        return Ok(FormationStep::Join(members));
     }
     let (mut empty, mut reasons) = (Vec::new(), Vec::new());
     for Seen { peer, answer } in seen {
@@ -44,7 +44,7 @@ pub(super) fn decide<'a>(
         }
     }
     if !reasons.is_empty() {
-        return Ok(Verdict::Wait(reasons));
+        return Ok(FormationStep::Wait(reasons));
     }
     let ours = sorted(names);
     if let Some(other) = empty.iter().find(|it| sorted(&it.peers) != ours) {
@@ -63,13 +63,13 @@ pub(super) fn decide<'a>(
             b.name.clone(),
         ));
     }
-    let wait = |reason: String| Ok(Verdict::Wait(vec![reason]));
+    let wait = |reason: String| Ok(FormationStep::Wait(vec![reason]));
     if !names.contains(&me.name) {
         let first = ours.join(", ");
         return wait(format!("one of {first} must create the cluster first"));
     }
     match ours.first() {
-        Some(first) if **first == *me.name => Ok(Verdict::Found(nodes)),
+        Some(first) if **first == *me.name => Ok(FormationStep::Found(nodes)),
         Some(first) => wait(format!("{first} must create the cluster first")),
         None => wait("the list of first nodes is empty".to_owned()),
     }

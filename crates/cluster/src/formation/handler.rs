@@ -32,7 +32,7 @@ pub enum Denied {
     Later(String),
     /// The node has to change something first.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Handles the formation calls of other nodes.
@@ -140,7 +140,7 @@ impl FormationHandler {
         if meant != Some(node) {
             let reason =
                 format!("the invitation is for node {node}, which has another data directory");
-            return Err(Denied::Refused(reason));
+            return Err(Denied::Rejected(reason));
         }
         let membership = ClusterMembership {
             cluster_id: first.spec.cluster_id,
@@ -149,7 +149,7 @@ impl FormationHandler {
         let became = self.adopt(Record::first(membership, first));
         match became.map_err(|error| Denied::Later(error.to_string()))? {
             became if became == membership => Ok(()),
-            became => Err(Denied::Refused(format!(
+            became => Err(Denied::Rejected(format!(
                 "this node is already node {} of cluster {}",
                 became.node,
                 ClusterId(became.cluster_id)
@@ -190,7 +190,7 @@ impl FormationHandler {
                 first: None,
                 nodes: addresses_of(&meta).unwrap_or_default(),
             }),
-            Reply::Refused(refusal) => Err(Denied::Refused(refusal.to_string())),
+            Reply::Rejected(rejection) => Err(Denied::Rejected(rejection.to_string())),
             Reply::Done | Reply::Hub(_) => Err(later("unexpected reply to a request to join")),
         }
     }

@@ -72,6 +72,6 @@ fn malformed(fault: DecodeFault) -> Status {
 fn status(denied: Denied) -> Status {
     match denied {
         Denied::Later(reason) => Status::unavailable(reason),
-        Denied::Refused(reason) => Status::failed_precondition(reason),
+        Denied::Rejected(reason) => Status::failed_precondition(reason),
     }
 }

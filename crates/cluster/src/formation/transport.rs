@@ -15,12 +15,12 @@ use crate::codec::{self, DecodeFault};
 /// A failed call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallFailure {
-    /// There was no response, or a refusal that may not last.
+    /// There was no response, or a rejection that may not last.
     #[error("{0}")]
     Unreachable(String),
-    /// The node refused the call for good.
+    /// The node rejected the call for good.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Makes calls to nodes of which only the address is known.
@@ -91,7 +91,7 @@ impl From<Denied> for CallFailure {
     fn from(denied: Denied) -> Self {
         match denied {
             Denied::Later(reason) => Self::Unreachable(reason),
-            Denied::Refused(reason) => Self::Refused(reason),
+            Denied::Rejected(reason) => Self::Rejected(reason),
         }
     }
 }
@@ -99,7 +99,7 @@ impl From<Denied> for CallFailure {
 fn failure(status: Status) -> CallFailure {
     let reason = status.message().to_owned();
     match status.code() {
-        Code::FailedPrecondition => CallFailure::Refused(reason),
+        Code::FailedPrecondition => CallFailure::Rejected(reason),
         code if reason.is_empty() => CallFailure::Unreachable(code.description().to_owned()),
         _ => CallFailure::Unreachable(reason),
     }

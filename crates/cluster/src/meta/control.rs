@@ -13,7 +13,7 @@ use longhaul_types::{NodeId, PartitionMap};
 use prost::Message;
 
 use super::{Inner, RequestId};
-use crate::catalog::{Command, Join, Refusal, Reply};
+use crate::catalog::{Command, Join, Rejection, Reply};
 use crate::codec::{self, DecodeFault};
 use crate::controller::Contact;
 
@@ -84,7 +84,7 @@ impl Inner {
             request::Kind::Propose(entry) => {
                 let (request, command) = codec::entry(entry)?;
                 let outcome = match self.removed_node(&command) {
-                    Some(node) => Ok((Reply::Refused(Refusal::NoMember(node)), 0)),
+                    Some(node) => Ok((Reply::Rejected(Rejection::NoMember(node)), 0)),
                     None => self.propose_here(request, command).await,
                 };
                 match outcome {

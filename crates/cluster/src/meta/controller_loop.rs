@@ -240,10 +240,10 @@ impl Inner {
             .propose_here(self.next_request(), command.clone())
             .await
         {
-            Ok((Reply::Refused(refusal), _)) => {
+            Ok((Reply::Rejected(rejection), _)) => {
                 tracing::debug!(
                     ?command,
-                    %refusal,
+                    %rejection,
                     "a decision of the controller was refused; deciding anew"
                 );
                 true

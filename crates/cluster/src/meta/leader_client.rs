@@ -249,7 +249,7 @@ fn sorted(answer: answer::Kind) -> Attempt {
 /// Converts the error of a request that changes nothing.
 fn not_applied(error: Unavailable) -> Unavailable {
     match error {
-        refused @ Unavailable::Refused(_) => refused,
+        rejected @ Unavailable::Rejected(_) => rejected,
         Unavailable::NotApplied(reason) | Unavailable::Unknown(reason) => {
             Unavailable::NotApplied(reason)
         }

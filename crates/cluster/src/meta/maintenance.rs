@@ -10,7 +10,7 @@ use tokio::time;
 
 use super::control::{CHANGE_TIMEOUT, SILENCE};
 use super::{FirstNodes, Inner};
-use crate::catalog::{Command, Refusal, Reply};
+use crate::catalog::{Command, Rejection, Reply};
 use crate::controller::Contact;
 
 /// How often the members of the group are polled. There is no event for their changes.
@@ -112,7 +112,7 @@ async fn removal(inner: &Inner) -> bool {
             continue;
         }
         let asked = inner.propose(Command::Join(inner.me.described.clone()));
-        if let Ok(Reply::Refused(Refusal::NoMember(_))) = asked.await {
+        if let Ok(Reply::Rejected(Rejection::NoMember(_))) = asked.await {
             return true;
         }
     }
@@ -144,10 +144,10 @@ async fn introduce(inner: &Inner) -> bool {
             },
         };
         match inner.propose(command).await {
-            Ok(Reply::Refused(Refusal::NoMember(_))) => return false,
-            Ok(Reply::Refused(refusal)) => {
+            Ok(Reply::Rejected(Rejection::NoMember(_))) => return false,
+            Ok(Reply::Rejected(rejection)) => {
                 tracing::error!(
-                    %refusal,
+                    %rejection,
                     "the cluster refused to register this node; not retrying"
                 );
                 return true;

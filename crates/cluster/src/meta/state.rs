@@ -6,7 +6,7 @@ use std::sync::Arc;
 use longhaul_replication::Applied;
 use longhaul_types::NodeId;
 
-use crate::catalog::{Catalog, Command, Refusal, Reply};
+use crate::catalog::{Catalog, Command, Rejection, Reply};
 
 /// Number of replies that are kept for repeated requests; far more than requests can be in progress.
 const ANSWERED_MAX: usize = 512;
@@ -54,7 +54,7 @@ impl State {
                 *none = Some(Arc::new(Catalog::found(spec, nodes)));
                 Reply::Done
             }
-            (None, _) => Reply::Refused(Refusal::Unfounded),
+            (None, _) => Reply::Rejected(Rejection::Unfounded),
         }
     }
 }
@@ -91,12 +91,12 @@ mod tests {
         let mut state = State::default();
         let hub = HubName::parse("orders").expect("a name");
         let early = state.apply(request(1), Command::CreateHub(hub.clone()));
-        assert_eq!(early, Reply::Refused(Refusal::Unfounded));
+        assert_eq!(early, Reply::Rejected(Rejection::Unfounded));
         assert_eq!(state.apply(request(2), found(1)), Reply::Done);
         assert_eq!(state.apply(request(3), found(1)), Reply::Done);
         let other = state.apply(request(4), found(2));
         let ours = u128::from_be_bytes([1; 16]);
-        assert_eq!(other, Reply::Refused(Refusal::Founded(ours)));
+        assert_eq!(other, Reply::Rejected(Rejection::Founded(ours)));
         let hub = state.apply(request(5), Command::CreateHub(hub));
         assert_eq!(hub, Reply::Hub(HubId(1)));
     }

@@ -6,7 +6,7 @@ use longhaul_types::{HubId, HubName};
 use tokio::time;
 
 use super::*;
-use crate::catalog::{MemberState, Refusal};
+use crate::catalog::{MemberState, Rejection};
 use crate::formation::tests::{join, spec};
 use crate::testing::{Disk, Nodes, eventually};
 
@@ -228,7 +228,7 @@ async fn a_node_that_is_decommissioned_loses_its_replicas_and_then_its_id() {
         state,
     };
     let early = cluster.at(watcher).propose(state(MemberState::Gone)).await;
-    assert!(matches!(early, Ok(Reply::Refused(_))), "{early:?}");
+    assert!(matches!(early, Ok(Reply::Rejected(_))), "{early:?}");
     let asked = cluster
         .at(watcher)
         .propose(state(MemberState::Leaving))
@@ -271,7 +271,7 @@ async fn a_lost_directory_joins_under_its_old_name_once_its_node_is_silent() {
     cluster.until(1, "placed partitions", placed).await;
     let namesake = Command::Join(join("c", 9));
     let taken = cluster.at(1).propose(namesake.clone()).await;
-    let keeps = |taken: &Reply| matches!(taken, Reply::Refused(Refusal::NameTaken { node, .. }) if *node == NodeId(3));
+    let keeps = |taken: &Reply| matches!(taken, Reply::Rejected(Rejection::NameTaken { node, .. }) if *node == NodeId(3));
     assert!(
         taken.as_ref().is_ok_and(keeps),
         "a live node keeps its name: {taken:?}"
@@ -312,7 +312,7 @@ async fn a_lost_directory_joins_under_its_old_name_once_its_node_is_silent() {
     .await;
     // A node that returns with the old data directory is not a member any more.
     let old = cluster.at(1).propose(Command::Join(join("c", 3))).await;
-    assert_eq!(old, Ok(Reply::Refused(Refusal::NoMember(NodeId(3)))));
+    assert_eq!(old, Ok(Reply::Rejected(Rejection::NoMember(NodeId(3)))));
 }
 
 #[tokio::test(start_paused = true)]

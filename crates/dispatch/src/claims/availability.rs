@@ -7,8 +7,8 @@
 //!                       one stream claims, others wait     any stream claims
 //! ```
 //!
-//! After a notice, only one stream claims at first, because there may be a single item. If that stream is refused, because
-//! it has given the item back, is stalled or has too many suspects, another stream claims next. The next notice ends all refusals.
+//! After a notice, only one stream claims at first, because there may be a single item. If that stream is rejected, because
+//! it has given the item back, is stalled or has too many suspects, another stream claims next. The next notice ends all rejections.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) struct Availability {
     probing: bool,
     kinds: ByKind<(PollSeq, Supply)>,
     /// Streams that may not take the items that are left.
-    refused_by: ByKind<BTreeSet<u64>>,
+    rejected_by: ByKind<BTreeSet<u64>>,
     waits: ByKind<Wait>,
     priorities: ByKind<Priority>,
     /// Whether work that passes has become ready since the last claim began.
@@ -91,8 +91,8 @@ impl Availability {
     }
 
     /// Returns whether only other streams may take the items that are left of a kind.
-    pub(super) fn is_refused_by(&self, stream: u64, kind: WorkKind) -> bool {
-        self.refused_by[kind as usize].contains(&stream)
+    pub(super) fn is_rejected_by(&self, stream: u64, kind: WorkKind) -> bool {
+        self.rejected_by[kind as usize].contains(&stream)
     }
 
     /// Records that a stream claims items of these kinds, all of which are offered. Returns whether other streams have
@@ -114,25 +114,25 @@ impl Availability {
     pub(super) fn end(&mut self, stream: u64, probes: bool, found: ByKind<Option<Polled>>) {
         self.registered = true;
         self.probing &= !probes;
-        let kinds = self.kinds.iter_mut().zip(&mut self.refused_by);
+        let kinds = self.kinds.iter_mut().zip(&mut self.rejected_by);
         let urgencies = self.waits.iter_mut().zip(&mut self.priorities);
-        for (((kind, refused_by), (wait, priority)), found) in kinds.zip(urgencies).zip(found) {
+        for (((kind, rejected_by), (wait, priority)), found) in kinds.zip(urgencies).zip(found) {
             let Some(found) = found else { continue };
             *wait = Wait::seen(found.waited);
             let supply = match found {
                 Polled { more: true, .. } => Supply::Available,
-                Polled { refused: true, .. } => Supply::Hinted,
+                Polled { rejected: true, .. } => Supply::Hinted,
                 _ => Supply::Empty,
             };
-            // An outdated refusal must not exclude the stream, because the next notice may be a second away.
+            // An outdated rejection must not exclude the stream, because the next notice may be a second away.
             if !update(kind, found.poll, supply) {
                 continue;
             }
             *priority = found.priority;
             if supply == Supply::Hinted {
-                refused_by.insert(stream);
+                rejected_by.insert(stream);
             } else {
-                refused_by.clear();
+                rejected_by.clear();
             }
         }
     }
@@ -151,10 +151,10 @@ impl Availability {
         self.probing = false;
     }
 
-    /// Lets a stream claim again that was refused.
-    pub(super) fn end_refusal(&mut self, stream: u64) {
-        for refused_by in &mut self.refused_by {
-            refused_by.remove(&stream);
+    /// Lets a stream claim again that was rejected.
+    pub(super) fn end_rejection(&mut self, stream: u64) {
+        for rejected_by in &mut self.rejected_by {
+            rejected_by.remove(&stream);
         }
     }
 
@@ -170,7 +170,7 @@ impl Availability {
         }
         if update(&mut self.kinds[kind as usize], poll, Supply::Hinted) {
             self.priorities[kind as usize] = priority;
-            self.refused_by[kind as usize].clear();
+            self.rejected_by[kind as usize].clear();
         }
     }
 }
@@ -199,7 +199,7 @@ mod tests {
             poll: PollSeq(poll),
             more,
             unsent: 0,
-            refused: false,
+            rejected: false,
             has_left_fan_out: false,
             waited: Duration::ZERO,
             priority: Priority::DEFAULT,
@@ -307,27 +307,29 @@ mod tests {
 
     #[test]
     fn items_that_one_stream_has_given_back_are_claimed_by_others() {
-        let refused = |poll| {
+        let rejected = |poll| {
             let found = polled(poll, false).expect("something");
-            let refused = true;
-            [None, Some(Polled { refused, ..found }), None]
+            let rejected = true;
+            [None, Some(Polled { rejected, ..found }), None]
         };
         let mut availability = Availability::default();
         availability.begin(ONE);
-        availability.end(STREAM, true, refused(1));
-        assert!(availability.offers(KIND) && availability.is_refused_by(STREAM, KIND));
-        assert!(!availability.is_refused_by(2, KIND));
+        availability.end(STREAM, true, rejected(1));
+        assert!(availability.offers(KIND) && availability.is_rejected_by(STREAM, KIND));
+        assert!(!availability.is_rejected_by(2, KIND));
         availability.begin(ONE);
-        availability.end(2, true, refused(2));
-        assert!(availability.is_refused_by(STREAM, KIND) && availability.is_refused_by(2, KIND));
+        availability.end(2, true, rejected(2));
+        assert!(availability.is_rejected_by(STREAM, KIND) && availability.is_rejected_by(2, KIND));
         availability.on_notice(KIND, PollSeq(3), Priority::DEFAULT);
-        assert!(!availability.is_refused_by(STREAM, KIND) && !availability.is_refused_by(2, KIND));
+        assert!(
+            !availability.is_rejected_by(STREAM, KIND) && !availability.is_rejected_by(2, KIND)
+        );
 
         availability.begin(ONE);
         availability.on_notice(KIND, PollSeq(5), Priority::DEFAULT);
-        availability.end(STREAM, true, refused(4));
+        availability.end(STREAM, true, rejected(4));
         assert!(
-            availability.offers(KIND) && !availability.is_refused_by(STREAM, KIND),
+            availability.offers(KIND) && !availability.is_rejected_by(STREAM, KIND),
             "the notice came after the claim"
         );
     }

@@ -102,7 +102,7 @@ impl Client {
         self.unsubscribe(message);
         if has_left_fan_out {
             tokio::time::sleep(FAN_OUT_PAUSE).await;
-            self.0.registry.lock().end_refusal(ticket);
+            self.0.registry.lock().end_rejection(ticket);
         }
     }
 
@@ -301,13 +301,13 @@ impl RemotePoller {
     }
 
     /// Returns an item to its node, because the stream may not take it.
-    pub(crate) fn refuse(&self, from: NodeId, item: EncodedItem) {
+    pub(crate) fn reject(&self, from: NodeId, item: EncodedItem) {
         let message = self
             .client
             .0
             .registry
             .lock()
-            .refuse(self.stream, from, item);
+            .reject(self.stream, from, item);
         self.client.give_back(message);
     }
 

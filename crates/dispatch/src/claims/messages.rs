@@ -89,12 +89,12 @@ pub struct Polled {
     /// Number of items that were taken but cannot be sent.
     pub unsent: u32,
     /// Whether only other streams may take the items that are left now, for example because this one has given them back.
-    pub refused: bool,
+    pub rejected: bool,
     /// For how long the items have waited for their turn.
     pub waited: Duration,
     /// The first priority of the items that are left.
     pub priority: Priority,
-    /// Whether it is refused because it has its share of a long fan-out. That ends after a pause, without a notice.
+    /// Whether it is rejected because it has its share of a long fan-out. That ends after a pause, without a notice.
     pub has_left_fan_out: bool,
 }
 

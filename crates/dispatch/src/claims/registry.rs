@@ -353,11 +353,11 @@ impl Registry {
         self.settle(ticket.profile);
     }
 
-    /// Lets the stream of a refused claim try again.
-    pub(super) fn end_refusal(&mut self, ticket: Ticket) {
+    /// Lets the stream of a rejected claim try again.
+    pub(super) fn end_rejection(&mut self, ticket: Ticket) {
         let node = node_of(&mut self.nodes, ticket);
         if let Some(availability) = node.and_then(|it| it.availabilities.get_mut(&ticket.profile)) {
-            availability.end_refusal(ticket.stream);
+            availability.end_rejection(ticket.stream);
         }
         self.settle(ticket.profile);
     }
@@ -609,7 +609,7 @@ impl Registry {
                     more = true;
                     break;
                 }
-                let offers = |it: &Availability| it.offers(kind) && !it.is_refused_by(*id, kind);
+                let offers = |it: &Availability| it.offers(kind) && !it.is_rejected_by(*id, kind);
                 if availabilities().any(|it| it.is_none_or(offers))
                     && self.streams[id].state.free(kind) > 0
                     && self.streams[id].state.wake_if_looking()
@@ -643,7 +643,7 @@ impl Node {
         }
         let availability = self.availabilities.entry(stream.profile).or_default();
         WorkKind::ALL.map(|kind| {
-            let offers = availability.offers(kind) && !availability.is_refused_by(id, kind);
+            let offers = availability.offers(kind) && !availability.is_rejected_by(id, kind);
             let urgency = availability.urgency(kind, now);
             (offers && stream.state.free(kind) > 0 && urgency >= urgencies_min[kind as usize])
                 .then_some(urgency)

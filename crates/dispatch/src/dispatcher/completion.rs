@@ -15,7 +15,7 @@ use super::{Dispatcher, Position};
 use crate::lease::Body;
 use crate::lease::redelivery_policy::RedeliveryReason;
 use crate::queue::tracker::ItemState;
-use crate::{ActivityOut, Attribution, CommandTarget, Item, LeaseId, TokenlessAnswer};
+use crate::{ActivityOut, Attribution, CommandTarget, Item, LeaseId, TokenlessResponse};
 
 /// The outcome of a completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ impl Dispatcher {
         &mut self,
         key: &InstanceKey,
         created_at: Timestamp,
-        answer: TokenlessAnswer,
+        answer: TokenlessResponse,
     ) -> Attribution<LeaseId> {
         let lease = self.leases.of_item(&self.tracker, &Item::Turn(key.clone()));
         let attribution = self.tokenless.attribute((key, created_at), lease, answer);
@@ -151,7 +151,7 @@ impl Dispatcher {
             {
                 let lease = self.leases.end(id.number, &mut self.effects);
                 let lease = lease.expect("just seen");
-                self.flow_control.reserve_place(&lease.item);
+                self.flow_control.reserve_instance_slot(&lease.item);
                 self.queue(lease.item, lease.class, None, Position::Front);
             }
             Settled::Unknown => {}

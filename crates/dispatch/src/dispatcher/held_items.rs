@@ -7,7 +7,7 @@ use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
 use longhaul_types::HubId;
 
 use super::{Dispatcher, Position};
-use crate::holds::{Group, Hold, Refusal};
+use crate::holds::{Group, Hold, HoldCause};
 use crate::lease::redelivery_policy::RedeliveryReason;
 use crate::lease::{Body, Lease};
 use crate::queue::tracker::ItemState;
@@ -40,8 +40,8 @@ fn window(flow_control: &FlowControl, hub: HubId) -> usize {
     }
 }
 
-/// Returns the class with which every stream may try the items of a group again, if some have refused them.
-fn without_refusals(group: &Group) -> Option<Class> {
+/// Returns the class with which every stream may try the items of a group again, if some have rejected them.
+fn without_rejections(group: &Group) -> Option<Class> {
     let class = &group.class;
     class.is_held().then(|| class.clone().released().held())
 }
@@ -97,7 +97,7 @@ impl HeldItems<'_> {
         }
         if let Some(stream) = stream {
             let trials = &mut dispatcher.holds.trials;
-            trials.refuse(stream, (kind, &class.name), now);
+            trials.reject(stream, (kind, &class.name), now);
         }
         let is_first = !dispatcher.holds.has_name(key.hub, kind, &class.name);
         // Operators and support bundles get these warnings, and an error's message may quote a payload.
@@ -121,7 +121,7 @@ impl HeldItems<'_> {
             );
         }
         let (was_held, reason) = (class.is_held(), explanation(&mismatch));
-        let refusal = Refusal {
+        let rejection = HoldCause {
             class: class.clone(),
             stream,
             mismatch,
@@ -129,7 +129,7 @@ impl HeldItems<'_> {
             is_redelivered: dispatcher.tracker.is_redelivered(&item),
             has_ended: !dispatcher.tracker.is_live(key),
         };
-        if !dispatcher.holds.add(&item, refusal, bytes_max) {
+        if !dispatcher.holds.add(&item, rejection, bytes_max) {
             if let Some(entry) = dispatcher.tracker.get_mut(&item) {
                 entry.set_abandon_reason(&reason);
             }
@@ -192,7 +192,7 @@ impl HeldItems<'_> {
     /// Lets all streams try the held entities of a task hub again.
     pub fn renew_entities(&mut self, hub: HubId) {
         let withdrawn = self.0.holds.reclassify(|group| {
-            without_refusals(group).filter(|_| (group.hub, group.kind) == (hub, WorkKind::Entity))
+            without_rejections(group).filter(|_| (group.hub, group.kind) == (hub, WorkKind::Entity))
         });
         withdrawn.iter().for_each(|it| self.withdraw(it));
     }
@@ -214,7 +214,7 @@ impl HeldItems<'_> {
         Ok(())
     }
 
-    /// Must be called every few seconds. As often as parked items are retried, it lets streams try the items that they have refused.
+    /// Must be called every few seconds. As often as parked items are retried, it lets streams try the items that they have rejected.
     pub fn tick(&mut self) {
         let Dispatcher {
             holds,
@@ -227,7 +227,7 @@ impl HeldItems<'_> {
         let mut withdrawn = holds.tick(|hub| flow_control.gate(hub).is_some());
         if now.since(holds.renewed_at) >= redelivery.park_retry {
             holds.renewed_at = *now;
-            withdrawn.extend(holds.reclassify(without_refusals));
+            withdrawn.extend(holds.reclassify(without_rejections));
         }
         withdrawn.iter().for_each(|it| self.withdraw(it));
     }

@@ -114,7 +114,7 @@ impl Dispatcher {
         Ok(withheld)
     }
 
-    /// Queues an item that was set aside, like one whose delay has ended after several setbacks. Returns whether it has.
+    /// Queues an item that was set aside, like one whose delay has ended after several failed deliveries. Returns whether it has.
     pub(crate) fn offer_given_back(
         &mut self,
         tables: &mut dyn Tables,

@@ -126,7 +126,7 @@ impl Dispatcher {
         }
         self.flow_control.end_lease(number);
         if let Some(lease) = self.leases.by_number(number).filter(|it| !it.owes_answer) {
-            self.flow_control.reserve_place(&lease.item);
+            self.flow_control.reserve_instance_slot(&lease.item);
         }
         match self.leases.lose(number) {
             Some(lease) if lease.is_kept() => self.release_lease(number),
@@ -244,7 +244,7 @@ impl Dispatcher {
             );
         }
         let delay = self.redelivery.park_retry;
-        // The class keeps its refusals. Otherwise two such streams would wake each other for the turn without end.
+        // The class keeps its rejections. Otherwise two such streams would wake each other for the turn without end.
         self.put_off(item, class, None, delay, Some(stream));
     }
 
@@ -263,7 +263,7 @@ impl Dispatcher {
         self.flow_control.note_item(&item);
         if let (Some(stream), Some(entry)) = (by, self.tracker.get_mut(&item)) {
             entry.begin_round(until);
-            let class = class.clone().also_refused_by(stream);
+            let class = class.clone().also_rejected_by(stream);
             self.enqueue(Entry::at_back(item.clone(), class, ticket, self.now));
         }
         let offer = Offer {

@@ -30,7 +30,7 @@ impl Dispatcher {
                     class if class.is_held() => class.for_all_streams(),
                     class => class,
                 };
-                let class = class.also_refused_by(stream.id);
+                let class = class.also_rejected_by(stream.id);
                 let entry = Entry::at_back(lease.item.clone(), class, number, self.now);
                 self.enqueue(entry);
             }

@@ -75,10 +75,10 @@ impl Dispatcher {
     }
 
     /// Lets a sub-orchestration that waits for a place begin above the limit. It still follows rates and pauses.
-    pub fn lend_place(&mut self, key: &InstanceKey) {
+    pub fn lend_slot(&mut self, key: &InstanceKey) {
         let item = Item::Turn(key.clone());
         if let Some(ItemState::Queued { ticket, lost }) = self.tracker.place(&item)
-            && let Some(class) = self.flow_control.lend_place(key)
+            && let Some(class) = self.flow_control.lend_slot(key)
         {
             self.purge(key, item.kind(), |it| it == ticket);
             self.queue(item, class, lost, Position::Front);
@@ -110,11 +110,11 @@ impl Dispatcher {
         tables: &mut dyn Tables,
         key: &InstanceKey,
     ) -> Result<(), TableFault> {
-        let needs_place =
+        let needs_instance_slot =
             self.flow_control
                 .count_instance(tables, key, (&self.tracker, &self.leases))?;
         // The completion of a lost turn would begin its instance without a place.
-        if needs_place
+        if needs_instance_slot
             && let Some(ItemState::Queued { lost, .. } | ItemState::Delayed { lost, .. }) =
                 self.tracker.place(&Item::Turn(key.clone()))
             && let Some(number) = lost

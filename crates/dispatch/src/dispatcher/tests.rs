@@ -11,7 +11,7 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::mem::MemTables;
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Command, Effect, Reply, Status, apply};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, PartitionCount};
 
@@ -34,7 +34,7 @@ use crate::worker_streams::{WorkerStream, WorkerStreams};
 use crate::{
     ActivityOut, Attribution, BegunTurn, Blocked, Capabilities, Claimed, CommandTarget, Delayed,
     Extensions, Failure, FailureCause, Filters, ItemLocation, ItemStatus, LeaseId, NameFilter,
-    Offer, OverdueClass, Share, StreamAddress, StreamSpec, StreamState, TokenlessAnswer, instant,
+    Offer, OverdueClass, Share, StreamAddress, StreamSpec, StreamState, TokenlessResponse, instant,
     report,
 };
 
@@ -56,7 +56,7 @@ impl Fixture {
     }
 
     fn with(redelivery: RedeliveryPolicy) -> Self {
-        let dispatcher = Dispatcher::new(Tenure::of_whole(1), tokens(), redelivery);
+        let dispatcher = Dispatcher::new(LeaderTerm::of_whole(1), tokens(), redelivery);
         Self {
             tables: MemTables::new(PartitionState {
                 level: longhaul_types::FeatureLevel::CURRENT,
@@ -357,9 +357,9 @@ impl Fixture {
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect();
-        let answer = Answer {
+        let answer = TurnResponse {
             actions,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let turn = decide(context, answer, self.now, &mut || ExecutionId::new("fresh"));
         self.apply(Command::CompleteTurn(Box::new(turn)))
@@ -513,12 +513,12 @@ fn parts_of_a_completion_outlive_the_stream_as_long_as_the_last_one_counts() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     let (number, _) = fixture.claim_turns(&stream)[0];
-    let part = |name: &str| Answer {
+    let part = |name: &str| TurnResponse {
         actions: vec![Decided {
             id: 1,
             action: activity(name),
         }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let buffered = fixture
         .dispatcher

@@ -8,7 +8,7 @@ use longhaul_limiter::{Account, Gate, HubQueues, Permitted, Priority, QueueName,
 use longhaul_types::{HubId, Timestamp};
 use tokio::sync::Notify;
 
-use super::places::Places;
+use super::places::InstanceSlots;
 use super::sorting::Resorting;
 use super::{HubGate, instant};
 use crate::lease::Charge;
@@ -28,7 +28,7 @@ const RATE_SECONDS: usize = 5;
 #[derive(Debug)]
 pub(crate) struct LimitedHub {
     pub(crate) gate: HubGate,
-    pub(crate) places: Places,
+    pub(crate) places: InstanceSlots,
     pub(crate) totals: BTreeMap<QueueName, Totals>,
     /// Items from before a change of the definitions.
     pub(super) resorting: Resorting,
@@ -49,7 +49,7 @@ impl Default for LimitedHub {
     fn default() -> Self {
         Self {
             gate: Gate::new(Arc::default()),
-            places: Places::default(),
+            places: InstanceSlots::default(),
             totals: BTreeMap::new(),
             resorting: Resorting::default(),
             offered: Offered::default(),

@@ -46,7 +46,7 @@ enum Holding {
 
 /// The progress of counting a hub's instances against their limits. Its gate stores the holders.
 #[derive(Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct InstanceSlots {
     /// Whether any task queue of the hub has a limit for instances.
     are_limited: bool,
     /// The holders that are still pending.
@@ -93,7 +93,7 @@ impl IdStack {
     }
 }
 
-impl Places {
+impl InstanceSlots {
     /// Returns whether a pending instance holds a place.
     pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
         self.starting.contains_key(id)
@@ -174,14 +174,14 @@ impl LimitedHub {
             return Vec::new();
         }
         let before = std::mem::take(&mut self.places);
-        self.gate.clear_places();
+        self.gate.clear_instance_slots();
         self.totals.values_mut().for_each(|it| it.instances = 0);
         if self.gate.queues().all().any(|it| it.counts_instances) {
-            self.places = Places {
+            self.places = InstanceSlots {
                 are_limited: true,
                 starting: before.starting,
                 uncounted: Some(Uncounted::After(key(&InstanceId::trusted("")))),
-                ..Places::default()
+                ..InstanceSlots::default()
             };
         }
         self.places.starting.keys().map(key).collect()
@@ -231,7 +231,7 @@ impl FlowControl {
     }
 
     /// Keeps the place of a first turn that waits for a worker again, because its answer may still be committed.
-    pub(crate) fn reserve_place(&mut self, item: &Item) {
+    pub(crate) fn reserve_instance_slot(&mut self, item: &Item) {
         if let Item::Turn(key) = item
             && let Some(limited) = self.hubs.get_mut(&key.hub)
             && let Some(holding) = limited.places.starting.get_mut(&key.id)
@@ -259,16 +259,16 @@ impl FlowControl {
         let instance = tables.instance(key)?.filter(|it| !it.status.is_terminal());
         let account = instance.and_then(|it| limited.account_of(key, it));
         let holding = instance.and_then(|it| limited.places.holding(key, it.status, items));
-        let needs_place = account.is_some() && holding.is_none();
+        let needs_instance_slot = account.is_some() && holding.is_none();
         limited.set_place(&key.id, account.zip(holding));
-        if !needs_place {
+        if !needs_instance_slot {
             limited.places.waiting.remove(&key.id);
         }
-        Ok(needs_place)
+        Ok(needs_instance_slot)
     }
 
     /// Reserves a place above the limit for a sub-orchestration that waits for one. Returns the class of its turn.
-    pub(crate) fn lend_place(&mut self, key: &InstanceKey) -> Option<Class> {
+    pub(crate) fn lend_slot(&mut self, key: &InstanceKey) -> Option<Class> {
         let places = &mut self.hubs.get_mut(&key.hub)?.places;
         let class = places.waiting.class_of(&key.id)?.clone();
         places.starting.insert(key.id.clone(), Holding::Reserved);

@@ -99,13 +99,13 @@ impl LimitedHub {
     ) -> Option<(Selection, Option<Need>)> {
         let queues = self.gate.queues();
         let selection = queues.select(work)?;
-        let needs_place = |it: &Instance| {
+        let needs_instance_slot = |it: &Instance| {
             it.status == Status::Pending
                 && !self.places.is_starting(&item.key().id)
                 && counts(queues, &selection.queue, work, it)
         };
         let need = match item {
-            Item::Turn(_) if instance.is_some_and(needs_place) => Need::Start,
+            Item::Turn(_) if instance.is_some_and(needs_instance_slot) => Need::Start,
             Item::Turn(_) => Need::Turn,
             Item::Activity(..) | Item::Batch(_) => Need::Run,
         };
@@ -306,8 +306,8 @@ impl FlowControl {
             }
             _ => places.waiting.remove(&key.id),
         }
-        let (setbacks, _) = tracker.failures(&entry.item);
-        Ok(setbacks >= SETBACKS_FOR_LEFTOVERS && !places.is_starting(&key.id))
+        let (failed_deliveries, _) = tracker.failures(&entry.item);
+        Ok(failed_deliveries >= SETBACKS_FOR_LEFTOVERS && !places.is_starting(&key.id))
     }
 
     /// Returns how often items were sorted again; `None` while that keeps items out of the queues, of one hub or of any.

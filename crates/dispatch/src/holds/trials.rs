@@ -44,7 +44,7 @@ pub(crate) struct Trials {
 #[derive(Debug)]
 struct Pace {
     due: Timestamp,
-    /// The names that the stream has tried or refused, each with its earned trials.
+    /// The names that the stream has tried or rejected, each with its earned trials.
     earned: HashMap<(WorkKind, Arc<str>), u32>,
 }
 
@@ -92,7 +92,7 @@ impl Trials {
     }
 
     /// Records that a stream has reported a mismatch, so that it gets no free trial of this name.
-    pub(crate) fn refuse(&mut self, stream: u64, work: (WorkKind, &Arc<str>), now: Timestamp) {
+    pub(crate) fn reject(&mut self, stream: u64, work: (WorkKind, &Arc<str>), now: Timestamp) {
         self.entry(stream, work, now);
     }
 

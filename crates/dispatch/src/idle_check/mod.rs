@@ -249,7 +249,7 @@ impl IdleCheck {
     }
 }
 
-/// Returns whether a leader refuses the work to a stream that has a free slot on its own node.
+/// Returns whether a leader rejects the work to a stream that has a free slot on its own node.
 fn is_excluded(stream: &StreamState, overdue: &OverdueClass) -> bool {
     let OverdueClass { kind, class, .. } = overdue;
     stream.spec.hub == overdue.instance.hub

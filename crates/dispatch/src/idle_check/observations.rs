@@ -15,7 +15,7 @@ const CLASSES_MAX: usize = 64;
 /// Work that had no idle stream is asked for again only in every fifth round, so that a lasting backlog costs few messages.
 const QUIET_ROUNDS: u64 = 5;
 
-/// Number of rounds in a row in which a class must be seen beside a stream. In fewer, a pause or a refusal may just have ended.
+/// Number of rounds in a row in which a class must be seen beside a stream. In fewer, a pause or a rejection may just have ended.
 const ROUNDS_MIN: u32 = 3;
 
 /// How long the stream must have been idle by then: a little less than the pauses between these rounds.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   lost, abandoned, or older than this leader:   1, 2, 4 … operations, until the queue is empty
-//!   outcome refused:                              its operations and the next one singly, then 2, 4 …
+//!   outcome rejected:                              its operations and the next one singly, then 2, 4 …
 //! ```
 //!
 //! A batch is committed as a whole. So a worker that never lives long enough for one would otherwise make no progress, and one
@@ -55,7 +55,7 @@ impl BatchLimits {
         self.run_singly(key, 1);
     }
 
-    /// Hands out the operations of a refused batch singly, to find those that are at fault. The next operation is included, because
+    /// Hands out the operations of a rejected batch singly, to find those that are at fault. The next operation is included, because
     /// it is likely to fail, too, and would run twice in a larger batch.
     pub fn isolate(&mut self, key: &InstanceKey, operations: usize) {
         self.run_singly(key, operations + 1);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_loss_nor_a_further_refusal_shortens_an_isolation() {
+    fn neither_a_loss_nor_a_further_rejection_shortens_an_isolation() {
         let mut limits = BatchLimits::default();
         limits.isolate(&key("@a@1"), 3);
         limits.shrink(&key("@a@1"));

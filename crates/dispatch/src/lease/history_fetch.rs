@@ -4,7 +4,7 @@
 //! and later versions of the JavaScript SDK answer the turn with a failure of the orchestration.
 
 use longhaul_engine::Status;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 
 /// The type of the exception that .NET throws if a call fails.
 const TRANSPORT_ERROR: &[u8] = b"Grpc.Core.RpcException";
@@ -23,7 +23,7 @@ pub enum HistoryFetch {
 
 impl HistoryFetch {
     /// Returns whether an answer is a failure that may be due to the fetch, and not to the orchestrator.
-    pub fn explains(self, answer: &Answer) -> bool {
+    pub fn explains(self, answer: &TurnResponse) -> bool {
         let [
             Decided {
                 id,
@@ -65,15 +65,15 @@ mod tests {
 
     use super::*;
 
-    fn failing(id: i32, error_type: &str) -> Answer {
+    fn failing(id: i32, error_type: &str) -> TurnResponse {
         let action = Action::Complete {
             status: Status::Failed,
             result: None,
             failure: Some(failure_details(error_type, "broken")),
         };
-        Answer {
+        TurnResponse {
             actions: vec![Decided { id, action }],
-            ..Answer::default()
+            ..TurnResponse::default()
         }
     }
 
@@ -87,7 +87,7 @@ mod tests {
             (Sent, failing(7, transport), false),
             (Sent, failing(0, "Error"), false),
             (NotNeeded, failing(0, transport), false),
-            (Incomplete, Answer::default(), false),
+            (Incomplete, TurnResponse::default(), false),
         ] {
             assert_eq!(
                 fetch.explains(&answer),

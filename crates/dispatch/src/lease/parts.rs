@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_types::limits;
 
 /// The parts of one completion exceed [`limits::PARTIAL_COMPLETION_BYTES_MAX`] together.
@@ -46,9 +46,9 @@ impl<T> Parts<T> {
     }
 }
 
-impl Parts<Answer> {
+impl Parts<TurnResponse> {
     /// Merges all parts into one answer: the actions of all parts in order, and everything else from the first part.
-    pub fn whole(&self) -> Option<Answer> {
+    pub fn whole(&self) -> Option<TurnResponse> {
         let mut parts = self.all();
         let mut whole = parts.next()?.clone();
         whole

@@ -62,17 +62,17 @@ pub(crate) enum Next {
 }
 
 impl RedeliveryPolicy {
-    /// Returns when an item is offered again that was abandoned or lost `setbacks` times in a row, the last time for
+    /// Returns when an item is offered again that was abandoned or lost `failed_deliveries` times in a row, the last time for
     /// the reason `last`.
-    pub(crate) fn after(&self, setbacks: u32, last: RedeliveryReason) -> Next {
-        if self.park_after > 0 && setbacks > self.park_after {
+    pub(crate) fn after(&self, failed_deliveries: u32, last: RedeliveryReason) -> Next {
+        if self.park_after > 0 && failed_deliveries > self.park_after {
             return Next::Parked(self.park_retry);
         }
         let free = match last {
             RedeliveryReason::Lost => self.losses_before_delay,
             RedeliveryReason::Abandoned { .. } | RedeliveryReason::Mismatch { .. } => 0,
         };
-        match setbacks.checked_sub(free + 1) {
+        match failed_deliveries.checked_sub(free + 1) {
             None => Next::Now,
             Some(exponent) => Next::After(Duration::from_secs(1 << exponent.min(6)).min(DELAY_MAX)),
         }
@@ -95,7 +95,7 @@ mod tests {
     fn delays_double_up_to_a_minute_and_losses_have_some_free() {
         let after = Next::After;
         let seconds = Duration::from_secs;
-        for (setbacks, abandoned, lost) in [
+        for (failed_deliveries, abandoned, lost) in [
             (1, after(seconds(1)), Next::Now),
             (3, after(seconds(4)), Next::Now),
             (4, after(seconds(8)), after(seconds(1))),
@@ -110,8 +110,11 @@ mod tests {
         ] {
             let redelivery = redelivery(20);
             let given_back = RedeliveryReason::Abandoned { by: None };
-            assert_eq!(redelivery.after(setbacks, given_back), abandoned);
-            assert_eq!(redelivery.after(setbacks, RedeliveryReason::Lost), lost);
+            assert_eq!(redelivery.after(failed_deliveries, given_back), abandoned);
+            assert_eq!(
+                redelivery.after(failed_deliveries, RedeliveryReason::Lost),
+                lost
+            );
         }
     }
 

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use foldhash::{HashMap, HashSet};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::dispatch::TurnContext;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_limiter::QueueName;
 use longhaul_types::{NodeId, Timestamp};
 use tokio::sync::oneshot;
@@ -41,7 +41,7 @@ pub struct BegunTurn {
     /// The turn that was leased.
     pub context: Arc<TurnContext>,
     /// The earlier parts of the completion, merged into one.
-    pub earlier: Option<Answer>,
+    pub earlier: Option<TurnResponse>,
     /// Whether its worker has received the history.
     pub history: HistoryFetch,
 }
@@ -319,7 +319,7 @@ impl LeaseTable {
         &mut self,
         id: LeaseId,
         index: i32,
-        part: Answer,
+        part: TurnResponse,
         bytes: usize,
     ) -> Result<(), PartialTooLarge> {
         let lease = self.get_mut(id);

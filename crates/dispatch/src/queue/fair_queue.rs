@@ -37,7 +37,7 @@ pub struct Class {
     /// The dialect of its history; `None` if it has no history.
     pub(crate) dialect: Option<Dialect>,
     /// Streams that have abandoned it and do not get it again for a while, in ascending order; `None` for most items.
-    refused_by: Option<Arc<[u64]>>,
+    rejected_by: Option<Arc<[u64]>>,
     /// Whether it is [held](crate::holds), so that streams take it only at the pace of their trials.
     is_held: bool,
     /// How strongly it is suspected of ending its workers.
@@ -58,7 +58,7 @@ impl Hash for Class {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write(self.name.as_bytes());
         self.version.iter().for_each(|it| it.hash(state));
-        self.refused_by.iter().for_each(|it| it.hash(state));
+        self.rejected_by.iter().for_each(|it| it.hash(state));
         self.queue.iter().for_each(|it| it.hash(state));
     }
 }
@@ -70,7 +70,7 @@ impl Class {
             name,
             version,
             dialect,
-            refused_by: None,
+            rejected_by: None,
             is_held: false,
             suspicion: Suspicion::default(),
             has_references: false,
@@ -103,13 +103,13 @@ impl Class {
     }
 
     /// Returns the class that the items have after this stream has abandoned them, too.
-    pub(crate) fn also_refused_by(self, stream: u64) -> Self {
-        let mut streams = self.refused_by.as_deref().unwrap_or_default().to_vec();
+    pub(crate) fn also_rejected_by(self, stream: u64) -> Self {
+        let mut streams = self.rejected_by.as_deref().unwrap_or_default().to_vec();
         if let Err(place) = streams.binary_search(&stream) {
             streams.insert(place, stream);
         }
         Self {
-            refused_by: Some(streams.into()),
+            rejected_by: Some(streams.into()),
             ..self
         }
     }
@@ -117,16 +117,16 @@ impl Class {
     /// Returns the class that the items have when they are offered to every stream again.
     pub(crate) fn for_all_streams(self) -> Self {
         Self {
-            refused_by: None,
+            rejected_by: None,
             is_held: false,
             ..self
         }
     }
 
-    /// Returns the class that the items have while they are held. It keeps its refusals.
+    /// Returns the class that the items have while they are held. It keeps its rejections.
     pub(crate) fn held(self) -> Self {
         Self {
-            refused_by: Some(self.refused_by.unwrap_or_default()),
+            rejected_by: Some(self.rejected_by.unwrap_or_default()),
             is_held: true,
             is_first: false,
             suspicion: Suspicion::default(),
@@ -137,7 +137,7 @@ impl Class {
     /// Returns the class of held items that any stream may take at full speed.
     pub(crate) fn released(self) -> Self {
         Self {
-            refused_by: Some(Arc::default()),
+            rejected_by: Some(Arc::default()),
             is_held: false,
             ..self
         }
@@ -149,11 +149,11 @@ impl Class {
 
     /// Returns whether streams have abandoned the items of this class, while others may still take them.
     pub(crate) fn is_given_back(&self) -> bool {
-        self.refused_by.is_some()
+        self.rejected_by.is_some()
     }
 
-    pub(crate) fn is_refused_by(&self, stream: u64) -> bool {
-        let streams = self.refused_by.as_deref();
+    pub(crate) fn is_rejected_by(&self, stream: u64) -> bool {
+        let streams = self.rejected_by.as_deref();
         streams.is_some_and(|streams| streams.binary_search(&stream).is_ok())
     }
 

@@ -21,8 +21,8 @@ pub struct ItemTracker {
     size: Size,
     /// Number of parked items by kind.
     parked: [u64; 3],
-    /// The tracked instances of which an item has been refused.
-    refused: BTreeSet<InstanceKey>,
+    /// The tracked instances of which an item has been rejected.
+    rejected: BTreeSet<InstanceKey>,
     /// Numbers of the items by [`Entry::setbacks_kept`].
     kept: [usize; 2],
     /// The watched items that have changed their state or were removed.
@@ -78,9 +78,9 @@ impl Items {
 
 /// An item that workers keep giving back.
 #[derive(Debug)]
-pub(crate) struct Refusal<'a> {
+pub(crate) struct ReturnedItem<'a> {
     pub(crate) name: &'a Arc<str>,
-    /// Since when it counts as refused.
+    /// Since when it counts as rejected.
     pub(crate) since: Timestamp,
     pub(crate) is_parked: bool,
     /// Since when a worker has had it again.
@@ -95,8 +95,8 @@ pub(crate) struct Entry {
     since: Timestamp,
     /// Whether it has come back from a worker, or is older than this leadership.
     is_redelivered: bool,
-    /// After how many setbacks it was last delayed in memory.
-    setbacks_kept: Option<Setbacks>,
+    /// After how many failed deliveries it was last delayed in memory.
+    setbacks_kept: Option<FailedDeliveries>,
     /// Whether it is queued and has room in a window, which has to learn when that ends.
     is_watched: bool,
     /// Recent failures. Few items have any.
@@ -106,7 +106,7 @@ pub(crate) struct Entry {
 /// How often an item has come back. Both kinds have their own room in memory, so that items which keep coming back leave some for those
 /// that a stopping worker has given back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Setbacks {
+pub(crate) enum FailedDeliveries {
     One,
     Several,
 }
@@ -138,7 +138,7 @@ pub(crate) enum ItemState {
 #[derive(Debug, Default)]
 struct FailureHistory {
     /// How often it was abandoned or lost since it was last completed.
-    setbacks: u32,
+    failed_deliveries: u32,
     /// Number of completions in a row that reported that the worker could not run it.
     failures: u32,
     /// The stream that abandoned it last. Other streams may take it first.
@@ -150,8 +150,8 @@ struct FailureHistory {
     overlong: Option<u64>,
     /// The latest explanation of a worker that abandoned it.
     abandon_reason: Option<Box<str>>,
-    /// Its name, and since when it counts as refused.
-    refused: Option<(Arc<str>, Timestamp)>,
+    /// Its name, and since when it counts as rejected.
+    rejected: Option<(Arc<str>, Timestamp)>,
 }
 
 impl ItemState {
@@ -191,8 +191,8 @@ impl Entry {
     /// Counts that the item was abandoned or lost. Returns how often in a row that has happened.
     pub(crate) fn count_setback(&mut self) -> u32 {
         let failures = self.failures.get_or_insert_default();
-        failures.setbacks = failures.setbacks.saturating_add(1);
-        failures.setbacks
+        failures.failed_deliveries = failures.failed_deliveries.saturating_add(1);
+        failures.failed_deliveries
     }
 
     pub(crate) fn set_abandon_reason(&mut self, reason: &str) {
@@ -219,10 +219,10 @@ impl Entry {
         failures.map_or(Duration::ZERO, |it| it.next_round.since(now))
     }
 
-    fn setbacks(&self) -> Setbacks {
-        match self.failures.as_ref().map_or(0, |it| it.setbacks) {
-            0 | 1 => Setbacks::One,
-            _ => Setbacks::Several,
+    fn failed_deliveries(&self) -> FailedDeliveries {
+        match self.failures.as_ref().map_or(0, |it| it.failed_deliveries) {
+            0 | 1 => FailedDeliveries::One,
+            _ => FailedDeliveries::Several,
         }
     }
 
@@ -269,7 +269,9 @@ impl ItemTracker {
     /// Returns how often in a row the item was abandoned or lost, and whether it is parked.
     pub(crate) fn failures(&self, item: &Item) -> (u32, bool) {
         let failures = self.get(item).and_then(|entry| entry.failures.as_ref());
-        failures.map_or((0, false), |failures| (failures.setbacks, failures.parked))
+        failures.map_or((0, false), |failures| {
+            (failures.failed_deliveries, failures.parked)
+        })
     }
 
     /// Returns whether the item is leased under this number. It is not if the lease was lost, even if it may still be completed.
@@ -306,10 +308,10 @@ impl ItemTracker {
     ) {
         self.put(item, ItemState::Delayed { ticket, lost }, now);
         self.keep(item);
-        let (setbacks, parked) = self.failures(item);
-        let is_repeated = setbacks >= REPEATED_SETBACKS;
+        let (failed_deliveries, parked) = self.failures(item);
+        let is_repeated = failed_deliveries >= REPEATED_SETBACKS;
         if parked || is_repeated || self.abandon_reason(item).is_some() {
-            self.refuse(item, &class.name, now);
+            self.reject(item, &class.name, now);
         }
         let delay = Delay {
             hub: item.key().hub,
@@ -388,35 +390,36 @@ impl ItemTracker {
         std::mem::take(&mut self.vacated)
     }
 
-    /// Counts an item among those that are delayed in memory after as many setbacks, until it is removed.
+    /// Counts an item among those that are delayed in memory after as many failed deliveries, until it is removed.
     fn keep(&mut self, item: &Item) {
         let Some(entry) = self.get_mut(item) else {
             return;
         };
-        let setbacks = entry.setbacks();
-        if let Some(before) = entry.setbacks_kept.replace(setbacks) {
+        let failed_deliveries = entry.failed_deliveries();
+        if let Some(before) = entry.setbacks_kept.replace(failed_deliveries) {
             self.kept[before as usize] -= 1;
         }
-        self.kept[setbacks as usize] += 1;
+        self.kept[failed_deliveries as usize] += 1;
     }
 
     /// Returns whether another delay would raise that number above a limit.
     pub(crate) fn would_exceed(&self, item: &Item, limit: usize) -> bool {
         self.get(item).is_some_and(|it| {
-            it.setbacks_kept != Some(it.setbacks()) && self.kept[it.setbacks() as usize] >= limit
+            it.setbacks_kept != Some(it.failed_deliveries())
+                && self.kept[it.failed_deliveries() as usize] >= limit
         })
     }
 
-    /// Returns that number for items with several setbacks.
+    /// Returns that number for items with several failed deliveries.
     pub(crate) fn kept_after_several_setbacks(&self) -> usize {
-        self.kept[Setbacks::Several as usize]
+        self.kept[FailedDeliveries::Several as usize]
     }
 
     /// Stops counting an entry that was removed.
     fn release(&mut self, item: &Item, entry: &Entry) {
         self.parked[item.kind() as usize] -= u64::from(entry.is_parked());
-        if let Some(setbacks) = entry.setbacks_kept {
-            self.kept[setbacks as usize] -= 1;
+        if let Some(failed_deliveries) = entry.setbacks_kept {
+            self.kept[failed_deliveries as usize] -= 1;
         }
         if let ItemState::Delayed { ticket, .. } = entry.place {
             self.delays.remove(&ticket);
@@ -460,7 +463,7 @@ impl ItemTracker {
     fn forget(&mut self, key: &InstanceKey) {
         self.instances.remove(key);
         self.size.instances -= 1;
-        self.refused.remove(key);
+        self.rejected.remove(key);
     }
 
     /// Records whether an instance has ended, for as long as it has items.
@@ -475,32 +478,32 @@ impl ItemTracker {
         self.instances.get(key).is_some_and(|it| !it.has_ended)
     }
 
-    /// Counts an item as refused until it is removed.
-    fn refuse(&mut self, item: &Item, name: &Arc<str>, now: Timestamp) {
+    /// Counts an item as rejected until it is removed.
+    fn reject(&mut self, item: &Item, name: &Arc<str>, now: Timestamp) {
         if let Some(entry) = self.get_mut(item) {
             let failures = entry.failures.get_or_insert_default();
-            failures.refused.get_or_insert_with(|| (name.clone(), now));
-            self.refused.insert(item.key().clone());
+            failures.rejected.get_or_insert_with(|| (name.clone(), now));
+            self.rejected.insert(item.key().clone());
         }
     }
 
-    /// Returns the instances that may have [`ItemTracker::refusals`].
-    pub(crate) fn refused(&self) -> &BTreeSet<InstanceKey> {
-        &self.refused
+    /// Returns the instances that may have [`ItemTracker::rejections`].
+    pub(crate) fn rejected(&self) -> &BTreeSet<InstanceKey> {
+        &self.rejected
     }
 
-    /// Returns the refused items of an instance.
-    pub(crate) fn refusals(&self, key: &InstanceKey) -> impl Iterator<Item = Refusal<'_>> {
+    /// Returns the rejected items of an instance.
+    pub(crate) fn rejections(&self, key: &InstanceKey) -> impl Iterator<Item = ReturnedItem<'_>> {
         let items = self
-            .refused
+            .rejected
             .get(key)
             .and_then(|key| self.instances.get(key));
         items
             .into_iter()
             .flat_map(Items::entries)
             .filter_map(|entry| {
-                let (name, since) = entry.failures.as_ref()?.refused.as_ref()?;
-                Some(Refusal {
+                let (name, since) = entry.failures.as_ref()?.rejected.as_ref()?;
+                Some(ReturnedItem {
                     name,
                     since: *since,
                     is_parked: entry.is_parked(),
@@ -585,7 +588,7 @@ impl ItemTracker {
     pub(crate) fn is_empty(&self) -> bool {
         self.instances.is_empty()
             && self.parked == [0; 3]
-            && self.refused.is_empty()
+            && self.rejected.is_empty()
             && self.delays.is_empty()
             && self.kept == [0; 2]
             && self.size == Size::default()

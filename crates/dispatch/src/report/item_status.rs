@@ -28,7 +28,7 @@ pub struct ItemStatus {
     /// Whether it is an activity that a worker may have had before `since`.
     pub is_redelivered: bool,
     /// How often in a row it was abandoned, or lost with its worker.
-    pub setbacks: u32,
+    pub failed_deliveries: u32,
     /// Whether it is parked, because that happened too often.
     pub parked: bool,
     /// Its size in bytes, if it was too long for a worker to receive.
@@ -163,7 +163,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
             ItemLocation::Leased(lease.and_then(Lease::stream).map(|it| it.address(here)))
         }
     };
-    let (setbacks, parked) = dispatcher.tracker.failures(item);
+    let (failed_deliveries, parked) = dispatcher.tracker.failures(item);
     let hold = match (
         dispatcher.tracker.place(item),
         dispatcher.flow_control.gate(item.key().hub),
@@ -179,7 +179,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         is_redelivered: dispatcher.tracker.is_redelivered(item),
         place,
         since,
-        setbacks,
+        failed_deliveries,
         parked,
         overlong_bytes: dispatcher.tracker.overlong(item),
         abandon_reason: dispatcher.tracker.abandon_reason(item).map(str::to_owned),
@@ -199,7 +199,7 @@ fn on_disk(
             since,
             is_taken_over: false,
             is_redelivered: item.kind() == WorkKind::Activity && since <= dispatcher.led_since,
-            setbacks: 0,
+            failed_deliveries: 0,
             parked: false,
             overlong_bytes: None,
             abandon_reason: None,

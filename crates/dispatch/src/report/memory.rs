@@ -39,7 +39,7 @@ pub fn lease_bytes(dispatcher: &Dispatcher) -> usize {
 }
 
 /// Returns the estimated size of the places of instances and the accounts of their tenants in bytes. No checkpoint evicts them.
-pub fn place_bytes(dispatcher: &Dispatcher) -> usize {
+pub fn instance_slot_bytes(dispatcher: &Dispatcher) -> usize {
     let gates = dispatcher.flow_control.gates();
     gates.map(|(_, it)| it.account_bytes()).sum()
 }
@@ -86,7 +86,7 @@ pub fn total_bytes(dispatcher: &Dispatcher) -> usize {
         + gated.sum::<usize>()
         + dispatcher.tracker.delays().len() * DELAYED_BYTES
         + dispatcher.leases.all().len() * LEASED_BYTES
-        + place_bytes(dispatcher)
+        + instance_slot_bytes(dispatcher)
         + hold_bytes(dispatcher)
         + dispatcher.paging.windows().memory_bytes()
 }

@@ -42,11 +42,11 @@ pub fn overdue_classes(dispatcher: &Dispatcher, now: Timestamp) -> Vec<OverdueCl
     let overdue = |(class, next): (&Class, &Queued)| {
         let waited = Duration::from_secs(u64::try_from(now.seconds - next.since).ok()?);
         // Only the node of a stream knows whether it has a last delivery, beside which it takes no lost item.
-        let may_be_refused = class.suspicion.is_lost()
+        let may_be_rejected = class.suspicion.is_lost()
             && dispatcher
                 .flow_control
                 .limits_deliveries(next.item.key().hub);
-        (waited >= OVERDUE_AFTER && !may_be_refused && !class.is_held()).then(|| OverdueClass {
+        (waited >= OVERDUE_AFTER && !may_be_rejected && !class.is_held()).then(|| OverdueClass {
             kind: next.item.kind(),
             class: class.clone(),
             instance: next.item.key().clone(),

@@ -7,7 +7,7 @@ use longhaul_types::Timestamp;
 
 /// From when on an instance needs attention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct Thresholds {
     /// How long work may wait that no worker accepts, and an instance after an event that led to no step.
     pub waiting: Duration,
     /// How long a worker may have a work item.
@@ -16,7 +16,7 @@ pub struct Patience {
     pub attempts: u32,
 }
 
-impl Default for Patience {
+impl Default for Thresholds {
     fn default() -> Self {
         Self {
             waiting: Duration::from_secs(60),
@@ -26,7 +26,7 @@ impl Default for Patience {
     }
 }
 
-impl Patience {
+impl Thresholds {
     /// Returns when a flag is raised.
     pub fn ends(self, flag: &Flag) -> Timestamp {
         match flag.reason {

@@ -61,7 +61,7 @@ impl Recorder {
     }
 
     /// Follows the commit of a batch with failures. Every drop is logged. Failed operations are logged once for each name between
-    /// two collections of the statistics, because programs use them to refuse requests.
+    /// two collections of the statistics, because programs use them to reject requests.
     pub fn operations_failed(&mut self, key: &InstanceKey, failures: &Failures) {
         let is_first = self.stats.operations_failed(key, failures);
         if let Some(failed) = failures.failed.as_ref().filter(|_| is_first) {

@@ -1,4 +1,4 @@
-//! Finds the instances whose work items do not advance: held, refused by workers, leased for long, accepted by no worker, or in
+//! Finds the instances whose work items do not advance: held, rejected by workers, leased for long, accepted by no worker, or in
 //! a deadlock.
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use super::backlog::is_active;
 use super::stuck_on_disk::{UnreadSource, unread_sources};
 use crate::queue::fair_queue::Rank;
 use crate::queue::tracker::ItemState;
-use crate::{Class, Dispatcher, Item, Patience, WorkKind};
+use crate::{Class, Dispatcher, Item, Thresholds, WorkKind};
 
 /// The long leases and the classes without a worker at one time. Its cost depends on the numbers of leases and classes, not on
 /// that of queued items.
@@ -50,7 +50,7 @@ pub enum Source {
     /// Instances with items that are held because of a code mismatch.
     Held(Option<InstanceKey>),
     /// Instances whose items were given back again and again.
-    Refused(Option<InstanceKey>),
+    Rejected(Option<InstanceKey>),
     /// Instances whose items have been at workers for long.
     Hanging(Vec<InstanceKey>),
     /// The queued items of a class that no worker accepts.
@@ -66,7 +66,7 @@ impl StuckWork {
     pub fn find(
         dispatcher: &Dispatcher,
         now: Now,
-        patience: Patience,
+        patience: Thresholds,
         lacks_workers_for: impl Fn(HubId, WorkKind, &Class) -> Option<Duration>,
     ) -> Self {
         let deadlocked = dispatcher.flow_control.hubs().iter().flat_map(|(hub, it)| {
@@ -141,7 +141,7 @@ impl StuckWork {
         gated.dedup();
         sources.extend(gated.into_iter().map(|hub| Source::Gated(hub, None)));
         if selector.may_admit(Reason::Parked, None) || selector.may_admit(Reason::Refused, None) {
-            sources.push(Source::Refused(None));
+            sources.push(Source::Rejected(None));
         }
         if selector.may_admit(Reason::Held, None) {
             sources.push(Source::Held(None));
@@ -187,12 +187,12 @@ impl StuckWork {
                 *after = page.last().cloned();
                 page
             }
-            Source::Refused(after) => {
+            Source::Rejected(after) => {
                 let range = (after.as_ref().map_or(Unbounded, Excluded), Unbounded);
                 let page = Vec::from_iter(
                     dispatcher
                         .tracker
-                        .refused()
+                        .rejected()
                         .range::<InstanceKey, _>(range)
                         .take(limit)
                         .cloned(),
@@ -252,12 +252,12 @@ impl StuckWork {
         if held.is_some() || !dispatcher.tracker.is_live(key) {
             return held;
         }
-        // A worker that has kept the item for long does not refuse it.
-        let refusals = dispatcher
+        // A worker that has kept the item for long does not reject it.
+        let rejections = dispatcher
             .tracker
-            .refusals(key)
+            .rejections(key)
             .filter(|it| !it.leased_at.is_some_and(|at| self.is_long(at)));
-        let refused = refusals.map(|it| {
+        let rejected = rejections.map(|it| {
             let reason = if it.is_parked {
                 Reason::Parked
             } else {
@@ -276,7 +276,7 @@ impl StuckWork {
         let unaccepted =
             unaccepted.map(|(since, class)| self.flag(Reason::NoWorker, since, &class.name));
         let deadlocked = deadlocked_since(dispatcher, key);
-        refused
+        rejected
             .chain(self.hanging.get(key).cloned())
             .chain(unaccepted)
             .chain(deadlocked.map(|(since, name)| self.flag(Reason::Deadlocked, since, name)))

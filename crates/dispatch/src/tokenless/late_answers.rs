@@ -28,7 +28,7 @@ pub(crate) const PER_INSTANCE_MAX: usize = 16;
 
 /// The late answers that one leader expects.
 #[derive(Debug, Default)]
-pub(crate) struct LateAnswers {
+pub(crate) struct LateResponses {
     expected: HashMap<InstanceKey, Vec<Expected>>,
     inherited: Option<Inherited>,
     /// Until when an answer is expected for an instance that did not fit into `expected` or [`Inherited::reused`].
@@ -53,7 +53,7 @@ struct Inherited {
     until: Instant,
 }
 
-impl LateAnswers {
+impl LateResponses {
     /// Expects an answer for each instance that existed when the partition's time was `clock`.
     pub(crate) fn inherit(&mut self, clock: Timestamp, now: Instant) {
         self.inherited = (clock > Timestamp::EPOCH).then(|| Inherited {

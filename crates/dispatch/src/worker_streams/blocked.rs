@@ -8,7 +8,7 @@ use crate::eligibility::Work;
 use crate::{BlockedWork, Claimable, Class, Dispatcher, WorkKind};
 
 impl WorkerStreams {
-    /// Returns the streams of all nodes whose filters accept an instance's queued work, but that the leader refuses. `class` has the
+    /// Returns the streams of all nodes whose filters accept an instance's queued work, but that the leader rejects. `class` has the
     /// work's name, version and dialect. Reasons that only a stream's own node knows are left out, as are streams of other nodes
     /// that have never claimed work here.
     #[must_use]
@@ -34,7 +34,7 @@ impl WorkerStreams {
                 name: class.name.clone(),
                 version: class.version.clone(),
                 stream: stream.address(here),
-                reason: work.refusal(stream, || is_full_of_leases)?,
+                reason: work.rejection(stream, || is_full_of_leases)?,
             })
         });
         blocked.collect()

@@ -83,8 +83,8 @@ impl dyn HostedPartition {
     }
 
     /// Returns whether there are items that other streams may take, but this one may not.
-    pub(crate) fn has_refused(&self, kind: WorkKind, stream: &StreamState) -> bool {
+    pub(crate) fn has_rejected(&self, kind: WorkKind, stream: &StreamState) -> bool {
         self.ready().may_have(stream.spec.hub, kind)
-            && self.read(|it| Claimable(it).has_refused(kind, stream)) == Some(true)
+            && self.read(|it| Claimable(it).has_rejected(kind, stream)) == Some(true)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct WaitingWork {
 }
 
 impl WaitingWork {
-    /// Returns whether streams of a profile get it, unless one of them is refused.
+    /// Returns whether streams of a profile get it, unless one of them is rejected.
     pub(crate) fn suits(&self, profile: &Profile) -> bool {
         self.passes(|work| profile.may_take(work))
     }

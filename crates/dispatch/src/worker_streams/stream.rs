@@ -172,7 +172,7 @@ impl WorkerStream {
             if self.remote_suspects.admit(&self.state, &item) {
                 return Some(item);
             }
-            self.remote_poller.as_ref()?.refuse(from, item);
+            self.remote_poller.as_ref()?.reject(from, item);
         }
     }
 

@@ -27,10 +27,10 @@ fn ending(id: i32, status: Status, failure: Option<Bytes>) -> Decided {
     Decided { id, action }
 }
 
-fn failing(id: i32, details: Bytes) -> Answer {
-    Answer {
+fn failing(id: i32, details: Bytes) -> TurnResponse {
+    TurnResponse {
         actions: vec![ending(id, Status::Failed, Some(details))],
-        ..Answer::default()
+        ..TurnResponse::default()
     }
 }
 
@@ -150,9 +150,9 @@ fn a_return_is_a_mismatch_only_at_a_recorded_step() {
         (ending(0, Status::Completed, None), None),
         (ending(2, Status::Terminated, None), None),
     ] {
-        let response = Answer {
+        let response = TurnResponse {
             actions: vec![action],
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let mismatch = CodeMismatch::of_replay(&response, &history(&[0, 1, 2]));
         assert_eq!(mismatch.map(|it| it.kind), kind, "{response:?}");
@@ -193,9 +193,9 @@ fn a_batch_is_a_mismatch_only_if_all_its_operations_report_the_unknown_entity() 
         (vec![unknown(), failed("No operation named 'x'")], false),
         (vec![], false),
     ] {
-        let response = BatchAnswer {
+        let response = BatchResponse {
             results,
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
         let mismatch = CodeMismatch::of_batch(&context, &response);
         assert_eq!(mismatch.is_some(), is_mismatch, "{response:?}");

@@ -27,7 +27,7 @@ pub(crate) fn change(
     change: BlobChange,
 ) -> Result<Reply, TableFault> {
     if context.legacy().ignores_blobs() {
-        return Ok(Reply::Refused);
+        return Ok(Reply::Rejected);
     }
     let ledger = blobs::ledger(hub);
     match change {

@@ -93,7 +93,7 @@ pub(crate) fn from_client(
 fn rejection(obstacle: Obstacle, options: &RewindOptions) -> Reply {
     match obstacle {
         Obstacle::NotFailed(status) => Reply::NotFailed(status),
-        _ if options.is_basic() => Reply::Refused,
+        _ if options.is_basic() => Reply::Rejected,
         _ => Reply::NotRewound(obstacle),
     }
 }

@@ -196,7 +196,7 @@ pub(crate) fn force(
     };
     let mut sections = instance.locks.values();
     if instance.status.is_terminal() || sections.any(|locks| locks.hold == Hold::Granted) {
-        return Ok(Reply::Refused);
+        return Ok(Reply::Rejected);
     }
     let terminated = event::execution_terminated(context.real, reason.map(|it| &it[..]), false);
     let terminated = context.name_caller(terminated);

@@ -29,7 +29,7 @@ pub(crate) fn force(context: &mut Context<'_>, key: &InstanceKey) -> Result<Repl
         return Ok(Reply::NotFound);
     };
     if instance.effective_status() != Status::Running || instance.dialect.is_written_by_clients() {
-        return Ok(Reply::Refused);
+        return Ok(Reply::Rejected);
     }
     let instance = context.tables.instance_mut(key)?.expect("just read");
     instance.replay_pending = true;

@@ -16,7 +16,7 @@
 
 use bytes::Bytes;
 
-use super::{Action, Answer, ComputedTurn, Decided};
+use super::{Action, ComputedTurn, Decided, TurnResponse};
 use crate::client_messages::Content;
 use crate::code_mismatch;
 use crate::history::failure::Outermost;
@@ -54,7 +54,7 @@ impl Decided {
     }
 }
 
-impl Answer {
+impl TurnResponse {
     /// Returns the details of the actions that fail the orchestration, each with its action ID.
     pub(crate) fn failures(&self) -> impl Iterator<Item = (i32, &Bytes)> {
         let actions = self.actions.iter();
@@ -67,7 +67,7 @@ impl Answer {
     }
 
     /// Returns whether the turn fails and has other actions that would take effect. Only such a turn needs
-    /// [`Answer::drop_replayed_actions`].
+    /// [`TurnResponse::drop_replayed_actions`].
     #[must_use]
     pub fn fails_with_actions(&self) -> bool {
         let has_effect =

@@ -7,7 +7,7 @@ use crate::instance::{Status, Tags};
 
 /// A worker's response to a turn.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct TurnResponse {
     /// The actions that it decided on, in order.
     pub actions: Vec<Decided>,
     /// Custom status; absent means none.
@@ -124,7 +124,7 @@ pub enum Action {
     },
     /// An action that this server does not support. The orchestration fails with this text, because it would wait
     /// forever otherwise.
-    Refused(String),
+    Rejected(String),
 }
 
 /// An entity operation that an orchestration requests.

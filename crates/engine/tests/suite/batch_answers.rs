@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_engine::batch::{
-    Batch, BatchAnswer, EntityAction, OperationResult, Verdict, decide, give_up,
+    Batch, BatchDecision, BatchResponse, EntityAction, OperationResult, decide, give_up,
 };
 use longhaul_engine::command::{CompleteBatch, StateChange};
 use longhaul_engine::entity::{Caller, Operation};
@@ -78,7 +78,7 @@ fn done(results: usize) -> Vec<OperationResult> {
     (0..results).map(result).collect()
 }
 
-fn judged(answer: BatchAnswer) -> Verdict {
+fn judged(answer: BatchResponse) -> BatchDecision {
     let mut drawn = 0u8;
     decide(&three().context, answer, START, &mut || {
         drawn += 1;
@@ -86,9 +86,9 @@ fn judged(answer: BatchAnswer) -> Verdict {
     })
 }
 
-fn committed(answer: BatchAnswer) -> CompleteBatch {
+fn committed(answer: BatchResponse) -> CompleteBatch {
     match judged(answer) {
-        Verdict::Commit(complete) => *complete,
+        BatchDecision::Commit(complete) => *complete,
         other => panic!("not committed: {other:?}"),
     }
 }
@@ -105,14 +105,14 @@ fn answers(complete: &CompleteBatch) -> Vec<String> {
 #[test]
 fn each_caller_gets_the_result_of_its_own_operation() {
     let failure = event::failure_details("Oops", "no luck");
-    let complete = committed(BatchAnswer {
+    let complete = committed(BatchResponse {
         results: vec![
             OperationResult::Completed(None),
             OperationResult::Failed(failure.clone()),
             OperationResult::Failed(failure),
         ],
         state: Some("after".into()),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     });
     let expected = [
         "EntityOperationCompleted @0 request=c1",
@@ -128,9 +128,9 @@ fn each_caller_gets_the_result_of_its_own_operation() {
 #[test]
 fn results_count_from_the_front_and_never_beyond_the_batch() {
     let answered = |results| {
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results: done(results),
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
         answers(&committed(answer))
     };
@@ -145,10 +145,10 @@ fn results_count_from_the_front_and_never_beyond_the_batch() {
 #[test]
 fn the_state_is_what_was_answered_and_absent_is_not_empty() {
     let state = |state: Option<&'static str>| {
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results: done(3),
             state: state.map(Into::into),
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
         committed(answer).state
     };
@@ -160,13 +160,13 @@ fn the_state_is_what_was_answered_and_absent_is_not_empty() {
 #[test]
 fn what_a_worker_could_not_run_is_not_committed() {
     let reason = Bytes::from_static(b"why");
-    let failing = |results, failure: Option<&Bytes>| BatchAnswer {
+    let failing = |results, failure: Option<&Bytes>| BatchResponse {
         results: done(results),
         failure: failure.cloned(),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
     let later = |verdict| match verdict {
-        Verdict::Later(reason) => reason,
+        BatchDecision::Later(reason) => reason,
         other => panic!("{other:?}"),
     };
     assert_eq!(later(judged(failing(0, None))), None);
@@ -181,11 +181,11 @@ fn what_a_worker_could_not_run_is_not_committed() {
     );
     assert_eq!(answers(&committed(failing(3, Some(&reason)))).len(), 3);
 
-    let stateless = BatchAnswer {
+    let stateless = BatchResponse {
         requires_state: true,
         ..failing(3, Some(&reason))
     };
-    assert!(matches!(judged(stateless), Verdict::Again));
+    assert!(matches!(judged(stateless), BatchDecision::Again));
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn what_operations_send_has_ids_of_its_own_and_goes_where_something_can_be() {
         tags: Default::default(),
         trace: None,
     };
-    let complete = committed(BatchAnswer {
+    let complete = committed(BatchResponse {
         results: done(1),
         actions: vec![
             signal("@B@1"),
@@ -231,7 +231,7 @@ fn what_operations_send_has_ids_of_its_own_and_goes_where_something_can_be() {
             start("job-3", "", None),
             start("@a@1", "Job", None),
         ],
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     });
     let targets: Vec<&str> = complete
         .messages
@@ -290,11 +290,11 @@ fn a_batch_has_one_name_however_often_it_is_handed_out() {
     let again = cluster.take_batch("@a@1").expect("ready").context;
     assert_eq!(first.execution, again.execution);
     assert_eq!(first.execution.as_str().len(), 32);
-    let answer = BatchAnswer {
+    let answer = BatchResponse {
         results: done(1),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
-    let Verdict::Commit(complete) = cluster.judge(&first, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&first, answer) else {
         panic!("one was done");
     };
     cluster.apply(0, Command::CompleteBatch(complete));
@@ -341,11 +341,11 @@ fn an_entity_without_a_state_wakes_the_leader_once_a_minute_and_not_for_every_ba
         };
         let signaled = cluster.apply(0, signal);
         let batch = cluster.take_batch("@a@1").expect("ready");
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results: done(1),
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
-        let Verdict::Commit(complete) = cluster.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
             panic!("one was done");
         };
         let completed = cluster.apply(0, Command::CompleteBatch(complete));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use longhaul_engine::blobs::{self, BlobChange, Disposition};
 use longhaul_engine::command::{PurgeTarget, ReusePolicy};
 use longhaul_engine::history::event::event_raised;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_engine::{Command, FeatureLevel, Reply};
 
 use crate::support::Cluster;
@@ -118,9 +118,9 @@ fn a_custom_status_that_is_replaced_gets_a_tombstone() {
         let (key, event) = (Cluster::key("a"), event_raised(cluster.now, "Go", None));
         cluster.apply(0, Command::RaiseEvent { key, event });
         let turn = cluster.take("a").expect("a turn is ready");
-        let answer = Answer {
+        let answer = TurnResponse {
             custom_status: Some(custom_status.into()),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         cluster.answer(&turn, answer);
         cluster.pass(Duration::from_secs(600));
@@ -146,6 +146,6 @@ fn the_rules_of_release_0_2_reject_tombstones() {
     cluster.set_level(FeatureLevel::V0_2);
     assert_eq!(
         change(&mut cluster, BlobChange::Enable(true)),
-        Reply::Refused
+        Reply::Rejected
     );
 }

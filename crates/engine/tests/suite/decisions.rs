@@ -4,7 +4,7 @@ use longhaul_engine::command::{CompleteTurn, Ending, Outgoing};
 use longhaul_engine::history::Frames;
 use longhaul_engine::instance::Tags;
 use longhaul_engine::message::MessageBody;
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Reply, Status};
 use longhaul_types::{ExecutionId, Timestamp};
 
@@ -13,12 +13,12 @@ use crate::support::{Cluster, START, decode, decode_framed, event_text, failure}
 /// Decides the first turn of a PENDING instance.
 fn decided(actions: Vec<(i32, Action)>) -> CompleteTurn {
     let (mut cluster, turn) = pending();
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: actions
             .into_iter()
             .map(|(id, action)| Decided { id, action })
             .collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     decide(&turn.context, answer, START, &mut || cluster.fresh())
 }
@@ -236,8 +236,8 @@ fn a_rejected_action_fails_the_orchestration_and_nothing_else_happens() {
         (1, schedule("A")),
         (2, child("kid", "Child")),
         (3, complete(Status::Completed, "r")),
-        (4, Action::Refused("no such action".into())),
-        (5, Action::Refused("nor this".into())),
+        (4, Action::Rejected("no such action".into())),
+        (5, Action::Rejected("nor this".into())),
     ]);
     assert_eq!(
         facts(&turn),
@@ -304,12 +304,12 @@ fn facts_are_never_older_than_the_turn_they_are_of() {
         seconds: START.seconds - 60,
         nanos: 0,
     };
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided {
             id: 1,
             action: schedule("A"),
         }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let turn = decide(&turn.context, answer, earlier, &mut || cluster.fresh());
     assert_eq!(facts(&turn), ["TaskScheduled#1 @0 A"]);
@@ -320,9 +320,9 @@ fn fresh_ids_are_drawn_only_for_what_needs_them() {
     let draws = |actions: Vec<Action>| {
         let (_, turn) = pending();
         let actions = actions.into_iter().map(|action| Decided { id: 1, action });
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions.collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let mut drawn = 0;
         let _ = decide(&turn.context, answer, START, &mut || {
@@ -340,9 +340,9 @@ fn fresh_ids_are_drawn_only_for_what_needs_them() {
 fn what_a_worker_says_it_consumed_is_kept_within_what_it_got() {
     let consumed = |events_processed| {
         let (mut cluster, turn) = pending();
-        let answer = Answer {
+        let answer = TurnResponse {
             events_processed,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         decide(&turn.context, answer, START, &mut || cluster.fresh()).consumed
     };

@@ -11,7 +11,7 @@ use longhaul_engine::history::{Frames, event};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lineage::{Candidates, Kinship};
 use longhaul_engine::lists::{InlineLimit, map};
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Command, FeatureLevel, Instance, Status};
 use longhaul_types::{ExecutionId, InstanceId};
 use proptest::collection::vec;
@@ -156,9 +156,9 @@ impl World {
             let id = self.last_action;
             Decided { id, action }
         });
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions.collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let (execution, now) = (&turn.context.execution, self.cluster.now);
         let name = self.instances.get(execution).unwrap_or(execution).clone();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_engine::batch::{
-    BatchAnswer, BatchContext, ComputedBatch, EntityAction, OperationResult, Verdict,
+    BatchContext, BatchDecision, BatchResponse, ComputedBatch, EntityAction, OperationResult,
     from_computed, give_up,
 };
 use longhaul_engine::client_messages::{ClientMessage, Content, Request};
@@ -73,10 +73,10 @@ fn commit(cluster: &mut Cluster, batch: CompleteBatch) -> [String; 2] {
     texts(&told.unwrap_or_default())
 }
 
-fn run(cluster: &mut Cluster, names: &[&str], answer: BatchAnswer) -> [String; 2] {
+fn run(cluster: &mut Cluster, names: &[&str], answer: BatchResponse) -> [String; 2] {
     let context = batch(cluster, names);
     match cluster.judge(&context, answer) {
-        Verdict::Commit(batch) => commit(cluster, *batch),
+        BatchDecision::Commit(batch) => commit(cluster, *batch),
         other => panic!("not committed: {other:?}"),
     }
 }
@@ -86,11 +86,11 @@ fn reject(cluster: &mut Cluster, names: &[&str]) -> [String; 2] {
     commit(cluster, batch)
 }
 
-fn answer(results: Vec<OperationResult>, state: Option<&'static str>) -> BatchAnswer {
-    BatchAnswer {
+fn answer(results: Vec<OperationResult>, state: Option<&'static str>) -> BatchResponse {
+    BatchResponse {
         results,
         state: state.map(Into::into),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     }
 }
 
@@ -161,7 +161,7 @@ fn a_signal_to_an_invalid_id_counts_as_dropped_by_its_sender() {
         input: None,
         scheduled: None,
     };
-    let answer = BatchAnswer {
+    let answer = BatchResponse {
         actions: vec![
             signal(&format!("@user@{}", "x".repeat(100))),
             signal("@user@bob"),

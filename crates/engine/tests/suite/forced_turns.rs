@@ -3,7 +3,7 @@
 use longhaul_engine::early::takes_early_turns;
 use longhaul_engine::effects::Outcome;
 use longhaul_engine::history::event;
-use longhaul_engine::turn::{Action, Answer};
+use longhaul_engine::turn::{Action, TurnResponse};
 use longhaul_engine::{Command, Dialect, Effect, Reply, Status};
 
 use crate::support::{Cluster, START, kind_name};
@@ -66,7 +66,10 @@ fn a_turn_that_is_under_way_stays_valid() {
     raise(&mut cluster);
     let turn = cluster.take("x").expect("an event waits");
     force(&mut cluster);
-    assert_eq!(cluster.answer(&turn, Answer::default()).reply, Reply::Done);
+    assert_eq!(
+        cluster.answer(&turn, TurnResponse::default()).reply,
+        Reply::Done
+    );
     assert!(cluster.inbox("x").is_empty());
 }
 
@@ -90,7 +93,7 @@ fn only_a_running_instance_of_a_portable_sdk_is_replayed() {
     for mut cluster in [pending, suspending, suspended, ended, functions] {
         let before = cluster.live("x").clone();
         let outcome = force(&mut cluster);
-        assert_eq!((outcome.reply, outcome.effects), (Reply::Refused, vec![]));
+        assert_eq!((outcome.reply, outcome.effects), (Reply::Rejected, vec![]));
         assert_eq!(*cluster.live("x"), before);
     }
 }

@@ -6,7 +6,7 @@ use longhaul_engine::history::event;
 use longhaul_engine::instance::Tags;
 use longhaul_engine::message::ChildEnd;
 use longhaul_engine::turn::{
-    Action, Answer, ComputedActivity, ComputedTurn, Decided, OperationRequest, decide,
+    Action, ComputedActivity, ComputedTurn, Decided, OperationRequest, TurnResponse, decide,
     from_computed,
 };
 use longhaul_engine::{Command, Dialect, Status};
@@ -118,11 +118,11 @@ fn having_done(actions: Vec<(i32, Action)>) -> Cluster {
     cluster
 }
 
-fn answer(actions: Vec<(i32, Action)>) -> Answer {
+fn answer(actions: Vec<(i32, Action)>) -> TurnResponse {
     let actions = actions.into_iter();
-    Answer {
+    TurnResponse {
         actions: actions.map(|(id, action)| Decided { id, action }).collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use longhaul_engine::history::event;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_engine::{Command, InstanceView, Reply, Status};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
@@ -130,9 +130,9 @@ fn trap_03_the_custom_status_of_two_quotes_is_a_status() {
         let mut cluster = Cluster::new(1);
         cluster.create("x", "Job");
         let turn = cluster.take("x").expect("ready");
-        let answer = Answer {
+        let answer = TurnResponse {
             custom_status: bytes(sent),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         cluster.answer(&turn, answer);
         assert_eq!(view(&cluster, "x").custom_status, bytes(stored), "{sent:?}");
@@ -320,13 +320,13 @@ fn contexts_of_traces_are_the_bytes_that_came() {
         name: "Next".into(),
         data: None,
     };
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided {
             id: 1,
             action: send,
         }],
         trace: Some(context.clone()),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     cluster.answer(&turn, answer);
     assert_eq!(cluster.take("x").expect("ready").trace, Some(context));

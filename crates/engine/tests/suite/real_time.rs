@@ -6,7 +6,7 @@ use longhaul_engine::command::{CreateInstance, DueTimer, ReusePolicy};
 use longhaul_engine::dispatch::{Turn, take_turn};
 use longhaul_engine::history::event::event_raised;
 use longhaul_engine::message::Creation;
-use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest, decide};
+use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse, decide};
 use longhaul_engine::{Command, Effect, Now, Reply, apply};
 use longhaul_types::Timestamp;
 
@@ -52,9 +52,9 @@ fn take(cluster: &mut Cluster, now: Now) -> Option<Turn> {
 }
 
 fn answer(cluster: &mut Cluster, now: Now, turn: &Turn, action: Action) -> Vec<Effect> {
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let turn = decide(&turn.context, answer, now, &mut || cluster.fresh());
     apply_at(cluster, now, Command::CompleteTurn(Box::new(turn)))

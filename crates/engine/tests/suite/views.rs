@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use longhaul_engine::Command;
 use longhaul_engine::Status;
-use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
+use longhaul_engine::batch::{BatchDecision, BatchResponse, OperationResult};
 use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::history::event::INBOUND;
 use longhaul_engine::query::{EntityView, Span, StatusSet};
@@ -35,12 +35,12 @@ fn signal(cluster: &mut Cluster, request_id: &str, delay: Duration) {
 
 fn work_off(cluster: &mut Cluster, state: Option<&'static str>) {
     let batch = cluster.take_batch(ENTITY).expect("ready");
-    let answer = BatchAnswer {
+    let answer = BatchResponse {
         results: vec![OperationResult::Completed(None); batch.events.len()],
         state: state.map(Into::into),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
-    let Verdict::Commit(complete) = cluster.judge(&batch.context, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
         panic!("everything was done");
     };
     cluster.apply(0, Command::CompleteBatch(complete));

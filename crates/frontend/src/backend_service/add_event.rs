@@ -173,7 +173,7 @@ async fn add(
     }
 }
 
-/// Sends a message to an instance or entity. An event that could be neither delivered nor kept is refused. All other messages are
+/// Sends a message to an instance or entity. An event that could be neither delivered nor kept is rejected. All other messages are
 /// processed like those that orchestrations send.
 async fn post(
     service: &TaskHubService,

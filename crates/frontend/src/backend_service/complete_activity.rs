@@ -79,7 +79,7 @@ fn read(
             Ok((failed.task_scheduled_id, response))
         }
         Some(_) | None => {
-            Err(ACTIVITY_EVENT.refuse(&EVENT_KIND, "neither taskCompleted nor taskFailed"))
+            Err(ACTIVITY_EVENT.reject(&EVENT_KIND, "neither taskCompleted nor taskFailed"))
         }
     }
 }
@@ -94,7 +94,7 @@ pub(crate) async fn complete(
 ) -> Result<ComputedOutcome, ProposeError> {
     let (task_id, response) = match read(request) {
         Ok(read) => read,
-        Err(refusal) => return Ok(ComputedOutcome::Refused(refusal.to_string())),
+        Err(rejection) => return Ok(ComputedOutcome::Rejected(rejection.to_string())),
     };
     let token = &request.completion_token;
     let Some(key) = completions.partitions.instance_of_token(hub, token) else {

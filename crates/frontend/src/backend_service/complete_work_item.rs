@@ -143,7 +143,11 @@ pub(crate) async fn complete_turn(
         .expect("one part at least");
     match computed_turn(whole, completions.clock.now(), &completions.limits_in(hub)) {
         Ok(turn) => partition.complete_computed_turn(&answering, turn).await,
-        Err(refusal) => partition.fail_turn(&answering, &refusal.to_string()).await,
+        Err(rejection) => {
+            partition
+                .fail_turn(&answering, &rejection.to_string())
+                .await
+        }
     }
 }
 
@@ -162,9 +166,9 @@ pub(crate) async fn complete_batch(
     };
     match computed_batch(batch, completions.clock.now(), &completions.limits_in(hub)) {
         Ok(batch) => partition.complete_computed_batch(&answering, batch).await,
-        Err(refusal) => {
+        Err(rejection) => {
             partition
-                .fail_batch(&answering, batch_failure(&refusal))
+                .fail_batch(&answering, batch_failure(&rejection))
                 .await
         }
     }

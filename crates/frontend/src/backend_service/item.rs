@@ -85,7 +85,7 @@ impl Item {
         match outcome {
             ComputedOutcome::Committed { call } => Ok(call),
             ComputedOutcome::Unknown => Err(not_found(&self.token, count)),
-            ComputedOutcome::Refused(why) => Err(WORK_ANSWER.refuse(&NOT_ANSWERABLE, why).into()),
+            ComputedOutcome::Rejected(why) => Err(WORK_ANSWER.reject(&NOT_ANSWERABLE, why).into()),
         }
     }
 }
@@ -102,5 +102,5 @@ pub(super) fn not_found(token: &str, count: i32) -> Status {
     let end = token.char_indices().nth(TOKEN_CHARS_MAX);
     let token = &token[..end.map_or(token.len(), |(end, _)| end)];
     let found = format!("'{token}' with completion count '{count}'");
-    WORK_TOKEN.refuse(&NO_WORK_ITEM, found).into()
+    WORK_TOKEN.reject(&NO_WORK_ITEM, found).into()
 }

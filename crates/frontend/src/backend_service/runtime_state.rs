@@ -31,11 +31,11 @@ pub(super) async fn call(
         .history(&key)
         .await
         .map_err(|error| status::of_read_error(&error))?
-        .ok_or_else(|| STATE_ID.refuse(&NO_INSTANCE, &key.id))?;
+        .ok_or_else(|| STATE_ID.reject(&NO_INSTANCE, &key.id))?;
     let asked_for = instance.execution_id.filter(|id| !id.is_empty());
     if let Some(asked_for) = asked_for.filter(|id| id != history.execution.as_str()) {
-        let refusal = STATE_EXECUTION.refuse(&NO_EXECUTION, format_args!("{asked_for:?}"));
-        return Err(refusal.into());
+        let rejection = STATE_EXECUTION.reject(&NO_EXECUTION, format_args!("{asked_for:?}"));
+        return Err(rejection.into());
     }
     let mut out = BytesMut::with_capacity(history.runs.iter().map(bytes::Bytes::len).sum());
     for event in history.runs.into_iter().flat_map(Frames::new) {

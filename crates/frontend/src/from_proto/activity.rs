@@ -16,8 +16,8 @@ pub(crate) fn activity_result(response: ActivityResponse, limits: &Limits) -> Ac
     }
     match ACTIVITY_RESULT.payload(response.result, limits) {
         Ok(result) => ActivityResult::Completed(result),
-        Err(refusal) => {
-            let failure = event::failure_details("PayloadTooLarge", &refusal.to_string());
+        Err(rejection) => {
+            let failure = event::failure_details("PayloadTooLarge", &rejection.to_string());
             ActivityResult::Failed(failure)
         }
     }

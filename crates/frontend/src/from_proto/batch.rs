@@ -1,11 +1,11 @@
 //! CompleteEntityTask: the completion of a batch of entity operations.
 //!
 //! Invalid content never makes the call fail, for the reason given in [`super::turn`]. A result that is too large fails
-//! its operation. Anything else that is invalid cannot be traced to an operation, so the whole completion is refused: see
-//! [`longhaul_partition::Partition::refuse_batch`].
+//! its operation. Anything else that is invalid cannot be traced to an operation, so the whole completion is rejected: see
+//! [`longhaul_partition::Partition::reject_batch`].
 
 use bytes::Bytes;
-use longhaul_engine::batch::{BatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{BatchResponse, EntityAction, OperationResult};
 use longhaul_engine::history::event;
 use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, with_cause};
 use longhaul_proto::sidecar::operation_action::OperationActionType;
@@ -25,9 +25,9 @@ use crate::validation::rules::{ACTION_UNKNOWN, PAYLOAD_SIZE, RESULT_UNKNOWN};
 pub(crate) fn batch_answer(
     result: EntityBatchResult,
     limits: &Limits,
-) -> Result<BatchAnswer, RuleViolation> {
+) -> Result<BatchResponse, RuleViolation> {
     let results = result.results.into_iter();
-    Ok(BatchAnswer {
+    Ok(BatchResponse {
         actions: entity_actions(result.actions, limits)?,
         state: BATCH_STATE.payload(result.entity_state, limits)?,
         results: results
@@ -46,13 +46,13 @@ fn operation_result(
     match result {
         Some(Kind::Success(success)) => match BATCH_RESULT.payload(success.result, limits) {
             Ok(result) => OperationResult::Completed(result),
-            Err(refusal) => OperationResult::TooLarge(failure(&refusal)),
+            Err(rejection) => OperationResult::TooLarge(failure(&rejection)),
         },
         Some(Kind::Failure(failed)) => {
             let details = failed.failure_details.unwrap_or_default();
             OperationResult::Failed(encoded_failure(details))
         }
-        None => OperationResult::Failed(failure(&BATCH_RESULT.refuse(&RESULT_UNKNOWN, ""))),
+        None => OperationResult::Failed(failure(&BATCH_RESULT.reject(&RESULT_UNKNOWN, ""))),
     }
 }
 
@@ -85,16 +85,16 @@ fn entity_action(action: OperationAction, limits: &Limits) -> Result<EntityActio
             tags: BATCH_START_TAGS.tags(start.tags, limits)?,
             trace: encoded(start.parent_trace_context),
         }),
-        None => Err(BATCH_ACTION.refuse(&ACTION_UNKNOWN, action.id)),
+        None => Err(BATCH_ACTION.reject(&ACTION_UNKNOWN, action.id)),
     }
 }
 
 /// Returns encoded failure details that say why a completion cannot be committed. If a payload is too large, they have a cause
 /// of the type [`PAYLOAD_TOO_LARGE`].
-pub(crate) fn failure(refusal: &RuleViolation) -> Bytes {
-    let message = refusal.to_string();
+pub(crate) fn failure(rejection: &RuleViolation) -> Bytes {
+    let message = rejection.to_string();
     let details = event::failure_details("InvalidEntityAnswer", &message);
-    if refusal.breaks(&PAYLOAD_SIZE) {
+    if rejection.breaks(&PAYLOAD_SIZE) {
         with_cause(
             &details,
             &event::failure_details(PAYLOAD_TOO_LARGE, &message),

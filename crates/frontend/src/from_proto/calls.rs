@@ -85,18 +85,18 @@ mod tests {
     fn entities_can_be_asked_for_but_not_steered() {
         assert!(INSTANCE_ID.instance(HUB, "@counter@a").is_ok());
         let steered = ORCHESTRATION_ID.orchestration(HUB, "@counter@a");
-        let refusal = steered.expect_err("an entity");
-        assert!(refusal.is(&ORCHESTRATION_ID, &ID_RESERVED), "{refusal}");
+        let rejection = steered.expect_err("an entity");
+        assert!(rejection.is(&ORCHESTRATION_ID, &ID_RESERVED), "{rejection}");
         let long = "x".repeat(101);
         for (bad, rule) in [
             ("", &REQUIRED),
             ("a\u{0}b", &ID_CONTROL),
             (&long, &ID_LENGTH),
         ] {
-            let refusal = INSTANCE_ID.instance(HUB, bad).expect_err(bad);
-            assert!(refusal.is(&INSTANCE_ID, rule), "{refusal}");
-            let refusal = ORCHESTRATION_ID.orchestration(HUB, bad).expect_err(bad);
-            assert!(refusal.is(&ORCHESTRATION_ID, rule), "{refusal}");
+            let rejection = INSTANCE_ID.instance(HUB, bad).expect_err(bad);
+            assert!(rejection.is(&INSTANCE_ID, rule), "{rejection}");
+            let rejection = ORCHESTRATION_ID.orchestration(HUB, bad).expect_err(bad);
+            assert!(rejection.is(&ORCHESTRATION_ID, rule), "{rejection}");
         }
     }
 
@@ -122,8 +122,8 @@ mod tests {
             (raise("Paid", Some("12345")), &EVENT_INPUT, &PAYLOAD_SIZE),
         ];
         for (raised, row, rule) in cases {
-            let refusal = raised.expect_err("refused");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = raised.expect_err("refused");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 

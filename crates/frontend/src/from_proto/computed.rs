@@ -42,7 +42,7 @@ pub(crate) fn computed_turn(
         .unwrap_or(Status::Running);
     let events_processed = turn
         .num_events_processed
-        .map(|count| u32::try_from(count).map_err(|_| PROCESSED.refuse(&NEGATIVE_EVENTS, count)));
+        .map(|count| u32::try_from(count).map_err(|_| PROCESSED.reject(&NEGATIVE_EVENTS, count)));
     let mut told = Told::default();
     for event in &turn.new_history {
         told.take(decoded(&NEW_HISTORY, event)?, limits)?;
@@ -86,7 +86,7 @@ pub(crate) fn computed_batch(
         }
     }
     Ok(ComputedBatch {
-        done: usize::try_from(done).map_err(|_| DONE_OPERATIONS.refuse(&NEGATIVE_EVENTS, done))?,
+        done: usize::try_from(done).map_err(|_| DONE_OPERATIONS.reject(&NEGATIVE_EVENTS, done))?,
         state: NEW_STATE.payload(batch.entity_state, limits)?,
         messages,
         answer: 0,
@@ -129,7 +129,7 @@ struct Told {
 impl Told {
     fn take(&mut self, event: HistoryEvent, limits: &Limits) -> Result<(), RuleViolation> {
         match event.event_type {
-            None => return Err(NEW_HISTORY.refuse(&EVENT_KIND, "none")),
+            None => return Err(NEW_HISTORY.reject(&EVENT_KIND, "none")),
             Some(EventType::ExecutionStarted(started)) => {
                 self.generation = Some(generation(started));
             }
@@ -165,7 +165,7 @@ fn execution(id: Option<String>) -> Option<ExecutionId> {
 }
 
 fn decoded(row: &'static Row, event: &Bytes) -> Result<HistoryEvent, RuleViolation> {
-    HistoryEvent::decode(event.clone()).map_err(|error| row.refuse(&EVENT_UNDECODABLE, error))
+    HistoryEvent::decode(event.clone()).map_err(|error| row.reject(&EVENT_UNDECODABLE, error))
 }
 
 fn activity(event: Bytes, limits: &Limits) -> Result<ComputedActivity, RuleViolation> {
@@ -175,7 +175,7 @@ fn activity(event: Bytes, limits: &Limits) -> Result<ComputedActivity, RuleViola
         ..
     } = decoded(&NEW_TASKS, &event)?
     else {
-        return Err(NEW_TASKS.refuse(&EVENT_KIND, "expected taskScheduled"));
+        return Err(NEW_TASKS.reject(&EVENT_KIND, "expected taskScheduled"));
     };
     TASK_TEXTS.fits(task.input.as_deref(), limits)?;
     Ok(ComputedActivity {
@@ -191,9 +191,9 @@ fn timer(event: HistoryEvent) -> Result<TimerDraft, RuleViolation> {
     let (timer_id, fire_at) = match event.event_type {
         Some(EventType::TimerFired(timer)) => (timer.timer_id, timer.fire_at),
         Some(EventType::TimerCreated(timer)) => (event.event_id, timer.fire_at),
-        _ => return Err(NEW_TIMERS.refuse(&EVENT_KIND, "expected timerFired")),
+        _ => return Err(NEW_TIMERS.reject(&EVENT_KIND, "expected timerFired")),
     };
-    let fire_at = fire_at.ok_or_else(|| NEW_TIMERS.refuse(&NO_FIRE_AT, ""))?;
+    let fire_at = fire_at.ok_or_else(|| NEW_TIMERS.reject(&NO_FIRE_AT, ""))?;
     Ok(TimerDraft {
         timer_id,
         fire_at: NEW_TIMERS.timestamp(fire_at)?,

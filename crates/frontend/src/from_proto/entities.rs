@@ -158,7 +158,7 @@ pub(crate) fn clean_entity_storage(
 ) -> Result<(), RuleViolation> {
     match request.continuation_token.as_deref() {
         None | Some("") => Ok(()),
-        Some(_) => Err(CLEAN_TOKEN.refuse(&PAGE_TOKEN, "")),
+        Some(_) => Err(CLEAN_TOKEN.reject(&PAGE_TOKEN, "")),
     }
 }
 
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_signals_are_refused() {
+    fn malformed_signals_are_rejected() {
         let send_with = |change: fn(&mut SignalEntityRequest)| {
             let mut changed = request();
             change(&mut changed);
@@ -317,8 +317,8 @@ mod tests {
             ),
         ];
         for (sent, row, rule) in cases {
-            let refusal = sent.expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = sent.expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 
@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_queries_are_refused() {
+    fn malformed_queries_are_rejected() {
         let query_with = |change: fn(&mut longhaul_proto::sidecar::EntityQuery)| {
             let mut changed = longhaul_proto::sidecar::EntityQuery::default();
             change(&mut changed);
@@ -414,8 +414,8 @@ mod tests {
             ),
         ];
         for (asked, row, rule) in cases {
-            let refusal = asked.expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = asked.expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 
@@ -429,7 +429,7 @@ mod tests {
         };
         assert_eq!(sweep(None), Ok(()));
         assert_eq!(sweep(Some("")), Ok(()));
-        let refusal = sweep(Some("x")).expect_err("not ours");
-        assert!(refusal.is(&CLEAN_TOKEN, &PAGE_TOKEN), "{refusal}");
+        let rejection = sweep(Some("x")).expect_err("not ours");
+        assert!(rejection.is(&CLEAN_TOKEN, &PAGE_TOKEN), "{rejection}");
     }
 }

@@ -1,4 +1,4 @@
-//! Converts requests to the types of the engine and the partitions. Malformed requests are refused here, with the rules
+//! Converts requests to the types of the engine and the partitions. Malformed requests are rejected here, with the rules
 //! of [`crate::validation`]. Later steps do not use the protobuf messages.
 
 mod activity;
@@ -24,7 +24,7 @@ pub(crate) use create::{create_instance, reuse_action};
 pub(crate) use entities::{EntityPage, Signal, clean_entity_storage, entity_query, signal};
 pub(crate) use purge::{Purge, Skip, purge, skip};
 pub(crate) use queries::{EndedPage, InstancePage, instance_query, list_ids};
-pub(crate) use turn::{answer, refused, whole};
+pub(crate) use turn::{answer, rejected, whole};
 pub(crate) use work_items::session_spec;
 
 /// Encodes a part that the server does not interpret.

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_purges_are_refused() {
+    fn malformed_purges_are_rejected() {
         let timeout = |seconds, nanos| {
             filter(PurgeInstanceFilter {
                 timeout: Some(prost_types::Duration { seconds, nanos }),
@@ -275,8 +275,8 @@ mod tests {
             (timeout(i64::MAX, 0), &PURGE_TIMEOUT, &DURATION),
         ];
         for (asked, row, rule) in cases {
-            let refusal = asked.expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = asked.expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 
@@ -311,8 +311,8 @@ mod tests {
             ),
         ];
         for (asked, row, rule) in cases {
-            let refusal = asked.expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = asked.expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 }

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_queries_are_refused() {
+    fn malformed_queries_are_rejected() {
         let query_of = |change: fn(&mut InstanceQuery)| {
             let mut changed = InstanceQuery::default();
             change(&mut changed);
@@ -276,13 +276,13 @@ mod tests {
             ),
         ];
         for (asked, row, rule) in cases {
-            let refusal = asked.expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = asked.expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
         let none = QueryInstancesRequest { query: None };
         let hub_name = HubName::parse("Orders").expect("valid");
-        let refusal = instance_query(none, HUB, &hub_name, &KEY).expect_err("no query");
-        assert!(refusal.is(&QUERY, &REQUIRED), "{refusal}");
+        let rejection = instance_query(none, HUB, &hub_name, &KEY).expect_err("no query");
+        assert!(rejection.is(&QUERY, &REQUIRED), "{rejection}");
     }
 
     #[test]
@@ -339,8 +339,8 @@ mod tests {
             ),
         ];
         for (request, row, rule) in cases {
-            let refusal = list(request).expect_err("malformed");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = list(request).expect_err("malformed");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
     }
 }

@@ -7,7 +7,7 @@ mod entities;
 
 use longhaul_engine::Status;
 use longhaul_engine::history::event::INBOUND;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
 use longhaul_proto::sidecar::{
     CompleteOrchestrationAction, HistoryEvent, OrchestrationStatus, OrchestratorAction,
@@ -30,29 +30,33 @@ use crate::validation::rules::{
 };
 
 /// Converts the completion of a turn, or one part of it. `now` is the time of carried-over events that have none.
-pub(crate) fn answer(response: OrchestratorResponse, now: Timestamp, limits: &Limits) -> Answer {
+pub(crate) fn answer(
+    response: OrchestratorResponse,
+    now: Timestamp,
+    limits: &Limits,
+) -> TurnResponse {
     let first_part = is_first_part(&response);
     let mut actions: Vec<Decided> = response
         .actions
         .into_iter()
         .map(|action| decided(action, now, limits))
         .collect();
-    let mut refuse = |refusal: RuleViolation| actions.push(refused(refusal.to_string()));
+    let mut reject = |rejection: RuleViolation| actions.push(rejected(rejection.to_string()));
     let custom_status = TURN_STATUS
         .payload(response.custom_status, limits)
-        .unwrap_or_else(|refusal| {
-            refuse(refusal);
+        .unwrap_or_else(|rejection| {
+            reject(rejection);
             None
         });
     // Later parts carry a 0 that does not mean "none".
     let events_processed = match response.num_events_processed.filter(|_| first_part) {
         None => None,
         Some(count) => u32::try_from(count).map(Some).unwrap_or_else(|_| {
-            refuse(TURN_EVENTS.refuse(&NEGATIVE_EVENTS, count));
+            reject(TURN_EVENTS.reject(&NEGATIVE_EVENTS, count));
             None
         }),
     };
-    Answer {
+    TurnResponse {
         actions,
         custom_status,
         trace: encoded(response.orchestration_trace_context),
@@ -60,13 +64,13 @@ pub(crate) fn answer(response: OrchestratorResponse, now: Timestamp, limits: &Li
     }
 }
 
-/// Checks the number of actions in a complete answer, and replaces them with a refusal if there are too many. An answer
-/// with an earlier refusal stays as it is.
-pub(crate) fn whole(answer: Answer, limits: &Limits) -> Answer {
-    let is_refused = |it: &Decided| matches!(it.action, Action::Refused(_));
+/// Checks the number of actions in a complete answer, and replaces them with a rejection if there are too many. An answer
+/// with an earlier rejection stays as it is.
+pub(crate) fn whole(answer: TurnResponse, limits: &Limits) -> TurnResponse {
+    let is_rejected = |it: &Decided| matches!(it.action, Action::Rejected(_));
     match TURN_ACTION.actions(answer.actions.len(), limits) {
-        Err(refusal) if !answer.actions.iter().any(is_refused) => Answer {
-            actions: vec![refused(refusal.to_string())],
+        Err(rejection) if !answer.actions.iter().any(is_rejected) => TurnResponse {
+            actions: vec![rejected(rejection.to_string())],
             ..answer
         },
         Ok(()) | Err(_) => answer,
@@ -74,10 +78,10 @@ pub(crate) fn whole(answer: Answer, limits: &Limits) -> Answer {
 }
 
 /// Returns the action with which the server fails the orchestration because of an invalid answer.
-pub(crate) fn refused(reason: String) -> Decided {
+pub(crate) fn rejected(reason: String) -> Decided {
     Decided {
         id: INBOUND,
-        action: Action::Refused(reason),
+        action: Action::Rejected(reason),
     }
 }
 
@@ -93,11 +97,11 @@ fn decided(action: OrchestratorAction, now: Timestamp, limits: &Limits) -> Decid
     let id = action.id;
     let action = match action.orchestrator_action_type {
         Some(kind) => self::action(kind, now, limits),
-        None => Err(TURN_ACTION.refuse(&ACTION_UNKNOWN, id)),
+        None => Err(TURN_ACTION.reject(&ACTION_UNKNOWN, id)),
     };
     Decided {
         id,
-        action: action.unwrap_or_else(|refusal| Action::Refused(refusal.to_string())),
+        action: action.unwrap_or_else(|rejection| Action::Rejected(rejection.to_string())),
     }
 }
 
@@ -118,7 +122,7 @@ fn action(
         Kind::CreateTimer(timer) => {
             let fire_at = timer
                 .fire_at
-                .ok_or_else(|| TIMER_AT.refuse(&NO_FIRE_AT, ""))?;
+                .ok_or_else(|| TIMER_AT.reject(&NO_FIRE_AT, ""))?;
             Action::CreateTimer {
                 fire_at: TIMER_AT.timestamp(fire_at)?,
             }
@@ -134,7 +138,7 @@ fn action(
         Kind::SendEvent(event) => {
             let instance = event.instance.unwrap_or_default().instance_id;
             if instance.starts_with('@') {
-                return Err(SEND_TARGET.refuse(&EVENT_TO_ENTITY, format_args!("'{instance}'")));
+                return Err(SEND_TARGET.reject(&EVENT_TO_ENTITY, format_args!("'{instance}'")));
             }
             let data = SEND_DATA.payload(event.data, limits)?;
             Action::SendEvent {
@@ -150,7 +154,7 @@ fn action(
         },
         Kind::CompleteOrchestration(complete) => completion(complete, now, limits)?,
         Kind::SendEntityMessage(message) => entities::entity_message(message, limits)?,
-        Kind::RewindOrchestration(_) => return Err(REWIND_ACTION.refuse(&ACTION_UNAVAILABLE, "")),
+        Kind::RewindOrchestration(_) => return Err(REWIND_ACTION.reject(&ACTION_UNAVAILABLE, "")),
     })
 }
 
@@ -177,7 +181,7 @@ fn completion(
             result,
             failure: complete.failure_details.map(encoded_failure),
         }),
-        Some(_) | None => Err(END_STATUS.refuse(&NO_END, number)),
+        Some(_) | None => Err(END_STATUS.reject(&NO_END, number)),
     }
 }
 

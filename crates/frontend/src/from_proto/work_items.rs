@@ -67,7 +67,7 @@ pub(crate) fn session_spec(
             history_streaming: has(WorkerCapability::HistoryStreaming),
             computes_turns: false,
             message_bytes_max: sdk
-                .is_some_and(user_agent::refuses_long_messages)
+                .is_some_and(user_agent::rejects_long_messages)
                 .then_some(config.work_item_bytes_max),
             accepts_task_aliases,
             extensions: Extensions {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_the_default_what_was_asked_for_or_refused() {
+    fn limits_are_the_default_what_was_asked_for_or_rejected() {
         let limits = |orchestrations, activities, entities| {
             spec(GetWorkItemsRequest {
                 max_concurrent_orchestration_work_items: orchestrations,
@@ -183,8 +183,8 @@ mod tests {
             (limits(1, 1, -5), &WORK_ENTITIES),
         ];
         for (limits, row) in cases {
-            let refusal = limits.expect_err("negative");
-            assert!(refusal.is(row, &NEGATIVE_LIMIT), "{refusal}");
+            let rejection = limits.expect_err("negative");
+            assert!(rejection.is(row, &NEGATIVE_LIMIT), "{rejection}");
         }
     }
 
@@ -424,8 +424,8 @@ mod tests {
             ),
         ];
         for (case, row, rule) in cases {
-            let refusal = filters(case, &Limits::default()).expect_err("too much");
-            assert!(refusal.is(row, rule), "{refusal}");
+            let rejection = filters(case, &Limits::default()).expect_err("too much");
+            assert!(rejection.is(row, rule), "{rejection}");
         }
         let most = entities(vec![EntityFilter::default(); FILTERS_MAX]);
         assert!(filters(most, &Limits::default()).is_ok());

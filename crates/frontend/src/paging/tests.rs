@@ -126,8 +126,8 @@ fn a_token_leads_back_to_its_place_in_its_own_query_only() {
         },
     ];
     for other in others {
-        let refusal = opened(Listing::of_instances(&other), &token).expect_err("another query");
-        assert!(refusal.is(&QUERY_TOKEN, &PAGE_TOKEN), "{other:?}");
+        let rejection = opened(Listing::of_instances(&other), &token).expect_err("another query");
+        assert!(rejection.is(&QUERY_TOKEN, &PAGE_TOKEN), "{other:?}");
     }
     let ended = Listing::of_ended(&EndedFilter {
         hub: HubId(1),
@@ -142,7 +142,7 @@ fn a_token_leads_back_to_its_place_in_its_own_query_only() {
 }
 
 #[test]
-fn sealed_payloads_of_another_layout_are_refused() {
+fn sealed_payloads_of_another_layout_are_rejected() {
     let listing = Listing::of_instances(&filter());
     let sealed = |payload: &[u8]| paging::seal(listing.kind, listing.hub, payload, &KEY);
     let mut whole = vec![VERSION];
@@ -174,7 +174,7 @@ proptest! {
     }
 
     #[test]
-    fn any_payload_is_read_or_refused(bytes: Vec<u8>) {
+    fn any_payload_is_read_or_rejected(bytes: Vec<u8>) {
         if let Some(position) = TimePosition::take(&bytes) {
             let mut again = Vec::new();
             position.put(&mut again);

@@ -54,9 +54,9 @@ pub(super) async fn complete(
             Some(interceptor) => interceptor.batch(partition, &token, lease, answer).await?,
             None => partition.complete_batch(lease, answer).await?,
         },
-        Err(refusal) => {
-            let failure = from_proto::batch_failure(&refusal);
-            partition.refuse_batch(lease, failure).await?;
+        Err(rejection) => {
+            let failure = from_proto::batch_failure(&rejection);
+            partition.reject_batch(lease, failure).await?;
         }
     }
     Ok(Completed::Yes)

@@ -7,9 +7,9 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use longhaul_dispatch::{AbandonDelay, Attribution, LeaseId, TokenlessAnswer, WorkKind};
+use longhaul_dispatch::{AbandonDelay, Attribution, LeaseId, TokenlessResponse, WorkKind};
 use longhaul_engine::InstanceKey;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::sidecar::{CompleteTaskResponse, OrchestratorResponse};
 use longhaul_routing::{CompletionKind, PartitionClient};
@@ -61,7 +61,7 @@ fn find(
     let router = &service.dependencies.router;
     if response.completion_token.is_empty() {
         if part(response) != Part::Last {
-            return Err(PART_TOKEN.refuse(&REQUIRED, "").into());
+            return Err(PART_TOKEN.reject(&REQUIRED, "").into());
         }
         let key = ANSWER_ID.orchestration(hub, &response.instance_id)?;
         return Ok(Some((router.client(&key), None)));
@@ -93,7 +93,7 @@ pub(super) async fn complete(
         (Some(id), Part::Last) => partition.turn_lease(id),
         (None, _) => {
             let id = InstanceId::trusted(response.instance_id.as_str());
-            let answer = TokenlessAnswer {
+            let answer = TokenlessResponse {
                 digest: digest(&response),
                 is_repeated,
             };
@@ -161,7 +161,7 @@ fn part(response: &OrchestratorResponse) -> Part {
     }
 }
 
-fn answer(context: &CompletionContext, hub: HubId, response: OrchestratorResponse) -> Answer {
+fn answer(context: &CompletionContext, hub: HubId, response: OrchestratorResponse) -> TurnResponse {
     from_proto::answer(response, context.clock.now(), &context.limits_in(hub))
 }
 
@@ -183,25 +183,25 @@ async fn buffer(
     if let Err(too_large) = partition.buffer_partial(id, index, part, bytes)
         && let Some(lease) = partition.turn_lease(id)
     {
-        let refused = Answer {
-            actions: vec![from_proto::refused(too_large.to_string())],
-            ..Answer::default()
+        let rejected = TurnResponse {
+            actions: vec![from_proto::rejected(too_large.to_string())],
+            ..TurnResponse::default()
         };
-        partition.complete_turn(lease, refused).await?;
+        partition.complete_turn(lease, rejected).await?;
     }
     Ok(Completed::Yes)
 }
 
 /// Joins two parts. The actions are in order, and the first part determines everything else.
-fn after(earlier: Answer, last: Answer) -> Answer {
-    let Answer {
+fn after(earlier: TurnResponse, last: TurnResponse) -> TurnResponse {
+    let TurnResponse {
         mut actions,
         custom_status,
         trace,
         events_processed,
     } = earlier;
     actions.extend(last.actions);
-    Answer {
+    TurnResponse {
         actions,
         custom_status: custom_status.or(last.custom_status),
         trace: trace.or(last.trace),
@@ -271,10 +271,10 @@ mod tests {
 
     #[test]
     fn parts_are_joined_in_order_under_what_the_first_one_says() {
-        let part = |id, custom_status: Option<&'static str>, events_processed| Answer {
+        let part = |id, custom_status: Option<&'static str>, events_processed| TurnResponse {
             actions: vec![Decided {
                 id,
-                action: Action::Refused(String::new()),
+                action: Action::Rejected(String::new()),
             }],
             custom_status: custom_status.map(Into::into),
             trace: None,

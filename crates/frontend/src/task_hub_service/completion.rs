@@ -210,7 +210,7 @@ impl<M> Completed<M> {
     ) -> Result<(), ProposeError> {
         match self {
             Self::Yes => Ok(()),
-            Self::NotLeased(_) => partition.refuse_stale(hub, work).await,
+            Self::NotLeased(_) => partition.reject_stale(hub, work).await,
         }
     }
 }
@@ -245,7 +245,7 @@ where
         (Ok(Completed::NotLeased(message)), _) => {
             let message = encode(&message);
             // Boxed, because it is rare and would enlarge the future of every call.
-            match Box::pin(partition.refuse_stale(hub, kind.work_kind())).await {
+            match Box::pin(partition.reject_stale(hub, kind.work_kind())).await {
                 Ok(()) if client.is_at(&partition) => return Ok(()),
                 Ok(()) | Err(_) => message,
             }

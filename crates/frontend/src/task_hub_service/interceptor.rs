@@ -2,8 +2,8 @@
 //! completion was accepted or came too late, so nothing outside could check that.
 
 use futures::future::BoxFuture;
-use longhaul_engine::batch::BatchAnswer;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::batch::BatchResponse;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_partition::{
     ActivityLease, ActivityResult, BatchLease, Partition, ProposeError, TurnLease,
 };
@@ -15,7 +15,7 @@ pub trait CommitInterceptor: Send + Sync + 'static {
         &'a self,
         partition: &'a Partition,
         lease: TurnLease,
-        answer: Answer,
+        answer: TurnResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>>;
 
     /// Is called instead of [`Partition::complete_activity`].
@@ -32,6 +32,6 @@ pub trait CommitInterceptor: Send + Sync + 'static {
         partition: &'a Partition,
         token: &'a str,
         lease: BatchLease,
-        answer: BatchAnswer,
+        answer: BatchResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>>;
 }

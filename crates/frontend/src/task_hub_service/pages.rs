@@ -26,16 +26,16 @@ use crate::status;
 /// An item of a listing with pages.
 pub(super) trait Listed: Sized {
     /// The item's position in the listing.
-    type Place: Ord + Clone;
+    type Position: Ord + Clone;
 
-    fn place(&self) -> Self::Place;
+    fn place(&self) -> Self::Position;
 
     /// Returns the size of its payloads in bytes.
     fn bytes(&self) -> usize;
 }
 
 impl Listed for InstanceView {
-    type Place = TimePosition;
+    type Position = TimePosition;
 
     fn place(&self) -> TimePosition {
         TimePosition {
@@ -50,7 +50,7 @@ impl Listed for InstanceView {
 }
 
 impl Listed for TimePosition {
-    type Place = Self;
+    type Position = Self;
 
     fn place(&self) -> Self {
         self.clone()
@@ -62,9 +62,9 @@ impl Listed for TimePosition {
 }
 
 impl Listed for EntityView {
-    type Place = longhaul_types::InstanceId;
+    type Position = longhaul_types::InstanceId;
 
-    fn place(&self) -> Self::Place {
+    fn place(&self) -> Self::Position {
         self.id.clone()
     }
 
@@ -93,10 +93,10 @@ impl<M, P> Rendered<M, P> {
 pub(super) async fn next_page<T, M, R>(
     service: &TaskHubService,
     size: usize,
-    after: Option<T::Place>,
-    read: impl Fn(PartitionClient, Option<T::Place>, usize) -> R,
+    after: Option<T::Position>,
+    read: impl Fn(PartitionClient, Option<T::Position>, usize) -> R,
     render: impl Fn(&T) -> Result<M, Status>,
-) -> Result<Rendered<M, T::Place>, Status>
+) -> Result<Rendered<M, T::Position>, Status>
 where
     T: Listed,
     M: Message,
@@ -146,12 +146,12 @@ struct Feed<T: Listed> {
     client: PartitionClient,
     items: VecDeque<T>,
     /// Position of the last item that the partition has returned.
-    after: Option<T::Place>,
+    after: Option<T::Position>,
     has_more: bool,
 }
 
 impl<T: Listed> Feed<T> {
-    fn new(client: PartitionClient, after: Option<T::Place>) -> Self {
+    fn new(client: PartitionClient, after: Option<T::Position>) -> Self {
         Self {
             client,
             items: VecDeque::new(),
@@ -167,7 +167,7 @@ impl<T: Listed> Feed<T> {
     async fn fill<R>(
         &mut self,
         limit: usize,
-        read: impl Fn(PartitionClient, Option<T::Place>, usize) -> R,
+        read: impl Fn(PartitionClient, Option<T::Position>, usize) -> R,
     ) -> Result<(), ReadError>
     where
         R: Future<Output = Result<Vec<T>, ReadError>>,

@@ -96,7 +96,7 @@ pub(crate) async fn call(
             let reached = sweep.all(key.clone()).await?;
             match key {
                 Some(key) if sweep.live > 0 && is_orchestration => {
-                    return Err(refused(&key, sweep.open));
+                    return Err(rejected(&key, sweep.open));
                 }
                 Some(_) | None => reached,
             }
@@ -111,15 +111,15 @@ pub(crate) async fn call(
 }
 
 /// Returns the error for an instance that has not ended, or whose descendant `open` has not.
-fn refused(key: &InstanceKey, open: Option<InstanceId>) -> Status {
+fn rejected(key: &InstanceKey, open: Option<InstanceId>) -> Status {
     let id = &key.id;
     if let Some(descendant) = open.filter(|it| it != id) {
         return Status::failed_precondition(format!(
             "cannot purge '{id}' recursively, because its descendant '{descendant}' has not finished: terminate '{descendant}' first"
         ));
     }
-    let refusal: validation::RuleViolation = PURGE_ID.refuse(&LIVE, id);
-    refusal.into()
+    let rejection: validation::RuleViolation = PURGE_ID.reject(&LIVE, id);
+    rejection.into()
 }
 
 /// How far a purge got.

@@ -45,7 +45,8 @@ pub(super) async fn call(
         .propose(name.of(audit.name_caller(rewind)))
         .await
         .map_err(|error| status::of_propose_error(&error, Repeat::Doubles))?;
-    if let (Reply::Refused | Reply::NotRewound(Obstacle::NoSuchStep), Some(step)) = (&reply, from) {
+    if let (Reply::Rejected | Reply::NotRewound(Obstacle::NoSuchStep), Some(step)) = (&reply, from)
+    {
         return Err(Status::failed_precondition(format!(
             "instance '{}' has not called an activity or sub-orchestration named '{}'",
             key.id,
@@ -70,9 +71,9 @@ pub(crate) async fn check(
     let router = &service.dependencies.router;
     let outcome = router.check_rewind(key, execution, options).await;
     let outcome = outcome.map_err(|error| status::of_read_error(&error))?;
-    outcome.map_err(|refusal| {
-        Status::failed_precondition(match refusal {
-            RewindRejection::NeedsUpgrade(refusal) => refusal.to_string(),
+    outcome.map_err(|rejection| {
+        Status::failed_precondition(match rejection {
+            RewindRejection::NeedsUpgrade(rejection) => rejection.to_string(),
             RewindRejection::Unsafe(hazard) => format!(
                 "cannot rewind instance '{}': {hazard}. Use the dashboard or the CLI, where `longhaul instance why` prints the commands",
                 key.id

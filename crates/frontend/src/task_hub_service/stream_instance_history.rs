@@ -76,11 +76,11 @@ async fn read(
         .history(&key)
         .await
         .map_err(|error| status::of_read_error(&error))?
-        .ok_or_else(|| HISTORY_ID.refuse(&NO_INSTANCE, &key.id))?;
+        .ok_or_else(|| HISTORY_ID.reject(&NO_INSTANCE, &key.id))?;
     match request.execution_id.filter(|id| !id.is_empty()) {
         Some(asked_for) if asked_for != history.execution.as_str() => {
-            let refusal = HISTORY_EXECUTION.refuse(&NO_EXECUTION, format_args!("{asked_for:?}"));
-            Err(refusal.into())
+            let rejection = HISTORY_EXECUTION.reject(&NO_EXECUTION, format_args!("{asked_for:?}"));
+            Err(rejection.into())
         }
         Some(_) | None => Ok((key, history.runs)),
     }

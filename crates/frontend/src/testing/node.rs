@@ -254,11 +254,11 @@ impl Hubs for TwoHubs {
     }
 
     fn create(&self, name: HubName, _: Existing) -> BoxFuture<(), HubManagementError> {
-        let refused = match name.folded().as_str() {
+        let rejected = match name.folded().as_str() {
             "full" => HubManagementError::TooMany { max: 2 },
             _ => not_allowed(),
         };
-        Box::pin(async { Err(refused) })
+        Box::pin(async { Err(rejected) })
     }
 
     fn delete(&self, _: HubName) -> BoxFuture<(), HubManagementError> {

@@ -27,9 +27,9 @@ const NANOS_PER_SECOND: u32 = 1_000_000_000;
 impl Row {
     pub(crate) fn hub_name(&'static self, name: &str) -> Result<HubName, RuleViolation> {
         HubName::parse(name).map_err(|invalid| match invalid {
-            InvalidHubName::Empty => self.refuse(&HUB_EMPTY, ""),
-            InvalidHubName::TooLong(chars) => self.refuse(&HUB_LENGTH, chars),
-            InvalidHubName::Character(bad) => self.refuse(&HUB_CHARACTER, format_args!("{bad:?}")),
+            InvalidHubName::Empty => self.reject(&HUB_EMPTY, ""),
+            InvalidHubName::TooLong(chars) => self.reject(&HUB_LENGTH, chars),
+            InvalidHubName::Character(bad) => self.reject(&HUB_CHARACTER, format_args!("{bad:?}")),
         })
     }
 
@@ -58,7 +58,7 @@ impl Row {
         id: &str,
     ) -> Result<InstanceKey, RuleViolation> {
         if id.is_empty() {
-            return Err(self.refuse(&REQUIRED, ""));
+            return Err(self.reject(&REQUIRED, ""));
         }
         self.key(hub, InstanceId::parse_entity(id))
     }
@@ -70,14 +70,14 @@ impl Row {
     ) -> Result<InstanceKey, RuleViolation> {
         match parsed {
             Ok(id) => Ok(InstanceKey::new(hub, id)),
-            Err(InvalidInstanceId::Empty) => Err(self.refuse(&REQUIRED, "")),
-            Err(InvalidInstanceId::TooLong(chars)) => Err(self.refuse(&ID_LENGTH, chars)),
-            Err(InvalidInstanceId::ControlCharacter) => Err(self.refuse(&ID_CONTROL, "")),
+            Err(InvalidInstanceId::Empty) => Err(self.reject(&REQUIRED, "")),
+            Err(InvalidInstanceId::TooLong(chars)) => Err(self.reject(&ID_LENGTH, chars)),
+            Err(InvalidInstanceId::ControlCharacter) => Err(self.reject(&ID_CONTROL, "")),
             Err(InvalidInstanceId::ReservedForEntities(id)) => {
-                Err(self.refuse(&ID_RESERVED, quoted(&id)))
+                Err(self.reject(&ID_RESERVED, quoted(&id)))
             }
             Err(InvalidInstanceId::NotAnEntity(id)) => {
-                Err(self.refuse(&ID_NOT_ENTITY, quoted(&id)))
+                Err(self.reject(&ID_NOT_ENTITY, quoted(&id)))
             }
         }
     }
@@ -89,14 +89,14 @@ impl Row {
     /// Checks that a text is not empty. Its length has no limit here.
     pub(crate) fn required(&'static self, text: &str) -> Result<(), RuleViolation> {
         if text.is_empty() {
-            return Err(self.refuse(&REQUIRED, ""));
+            return Err(self.reject(&REQUIRED, ""));
         }
         Ok(())
     }
 
     /// Returns a part that is required.
     pub(crate) fn present<T>(&'static self, part: Option<T>) -> Result<T, RuleViolation> {
-        part.ok_or_else(|| self.refuse(&REQUIRED, ""))
+        part.ok_or_else(|| self.reject(&REQUIRED, ""))
     }
 
     /// Checks a name that is required.
@@ -176,15 +176,15 @@ impl Row {
         self.at_most(&ACTION_COUNT, count, limits.actions)
     }
 
-    /// Returns the refusal for an instance with too many pending events or operations. The partition has counted them.
+    /// Returns the rejection for an instance with too many pending events or operations. The partition has counted them.
     pub(crate) fn full(&'static self, pending: usize, max: usize) -> RuleViolation {
-        self.refuse_above(&PENDING_COUNT, pending, max)
+        self.reject_above(&PENDING_COUNT, pending, max)
     }
 
-    /// Returns the refusal for a task hub whose messages use up its share of the memory.
+    /// Returns the rejection for a task hub whose messages use up its share of the memory.
     pub(crate) fn crowded(&'static self, hub: &str, bytes_max: u64) -> RuleViolation {
         let max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
-        self.refuse_above(&MEMORY_FULL, hub, max)
+        self.reject_above(&MEMORY_FULL, hub, max)
     }
 
     /// Checks a limit that the operator can set.
@@ -195,7 +195,7 @@ impl Row {
         max: usize,
     ) -> Result<(), RuleViolation> {
         if found > max {
-            return Err(self.refuse_above(rule, found, max));
+            return Err(self.reject_above(rule, found, max));
         }
         Ok(())
     }
@@ -208,7 +208,7 @@ impl Row {
         let encoded = context.map(|context| Bytes::from(context.encode_to_vec()));
         match &encoded {
             Some(bytes) if bytes.len() > TRACE_BYTES_MAX => {
-                Err(self.refuse(&TRACE_SIZE, bytes.len()))
+                Err(self.reject(&TRACE_SIZE, bytes.len()))
             }
             Some(_) | None => Ok(encoded),
         }
@@ -229,7 +229,7 @@ impl Row {
                     nanos,
                 })
             }
-            _ => Err(self.refuse(&TIMESTAMP, "")),
+            _ => Err(self.reject(&TIMESTAMP, "")),
         }
     }
 
@@ -269,7 +269,7 @@ impl Row {
             {
                 Ok(Duration::new(seconds, nanos))
             }
-            _ => Err(self.refuse(&DURATION, "")),
+            _ => Err(self.reject(&DURATION, "")),
         }
     }
 }
@@ -282,7 +282,7 @@ impl Row {
     pub(crate) fn status(&'static self, number: i32) -> Result<Option<Status>, RuleViolation> {
         match Status::from_wire(number) {
             None if number == OrchestrationStatus::ContinuedAsNew as i32 => Ok(None),
-            None => Err(self.refuse(&STATUS, number)),
+            None => Err(self.reject(&STATUS, number)),
             status => Ok(status),
         }
     }
@@ -306,7 +306,7 @@ impl Row {
         count: usize,
     ) -> Result<(), RuleViolation> {
         match rule.max {
-            Max::Fixed(max) if count > max => Err(self.refuse(rule, count)),
+            Max::Fixed(max) if count > max => Err(self.reject(rule, count)),
             Max::Fixed(_) | Max::Setting(_) | Max::Nothing => Ok(()),
         }
     }
@@ -321,7 +321,7 @@ impl Row {
         match u32::try_from(value) {
             Ok(0) => Ok(default),
             Ok(limit) => Ok(limit.min(max)),
-            Err(_) => Err(self.refuse(&NEGATIVE_LIMIT, value)),
+            Err(_) => Err(self.reject(&NEGATIVE_LIMIT, value)),
         }
     }
 }

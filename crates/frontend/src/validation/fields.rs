@@ -1,6 +1,6 @@
 //! The table of the rules for each field of each call.
 //!
-//! Validators use its rows, and therefore refuse nothing that is not in the table. Fields without a row are not
+//! Validators use its rows, and therefore reject nothing that is not in the table. Fields without a row are not
 //! checked.
 
 use super::rules::*;
@@ -23,7 +23,7 @@ macro_rules! rows {
         #[cfg_attr(not(test), expect(dead_code, reason = "for the page and the tests"))]
         pub(crate) static ALL: &[&Row] = &[$(&$name),+];
     };
-    (@outcome) => { Outcome::Refused };
+    (@outcome) => { Outcome::Rejected };
     (@outcome $outcome:expr) => { $outcome };
 }
 
@@ -232,7 +232,7 @@ rows! {
     STATE_EXECUTION = &[GetOrchestrationRuntimeState], "instance.executionId", [NO_EXECUTION];
 
     WORK_TOKEN = ANSWERING, "completionToken", [REQUIRED, NO_WORK_ITEM];
-    WORK_ANSWER = ANSWERING, "(answer)", [NOT_ANSWERABLE] => Outcome::RefusedOfItem;
+    WORK_ANSWER = ANSWERING, "(answer)", [NOT_ANSWERABLE] => Outcome::RejectedOfItem;
     ACTIVITY_EVENT = &[CompleteActivityWorkItem], "responseEvent", [EVENT_KIND];
     RUNTIME_STATUS = COMPUTING_TURNS, "runtimeStatus", [STATUS] => FAILS;
     NEW_STATUS = COMPUTING_TURNS, "customStatus", [PAYLOAD_SIZE] => FAILS;

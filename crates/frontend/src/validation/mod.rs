@@ -39,10 +39,10 @@ pub(crate) struct Row {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// The call fails with the rule's status.
-    Refused,
+    Rejected,
     /// The same, if the completed work item is leased. The item stays leased, and the client may send another
     /// completion.
-    RefusedOfItem,
+    RejectedOfItem,
     /// The call succeeds. The named item fails with the rule's message, because after an error the worker would only
     /// send the same completion again.
     Fails(&'static str),
@@ -58,17 +58,17 @@ pub(crate) struct RuleViolation {
 }
 
 impl Row {
-    /// Returns the outcome for one of the calls. AddEvent completes no work item, and is therefore always refused.
+    /// Returns the outcome for one of the calls. AddEvent completes no work item, and is therefore always rejected.
     #[cfg(test)]
     pub(crate) fn outcome_of(&self, rpc: Rpc) -> Outcome {
         match rpc {
-            Rpc::AddEvent => Outcome::Refused,
+            Rpc::AddEvent => Outcome::Rejected,
             _ => self.outcome,
         }
     }
 
-    /// Returns the refusal for this field, which breaks `rule` because it contains `found`.
-    pub(crate) fn refuse(
+    /// Returns the rejection for this field, which breaks `rule` because it contains `found`.
+    pub(crate) fn reject(
         &'static self,
         rule: &'static Rule,
         found: impl fmt::Display,
@@ -85,8 +85,8 @@ impl Row {
         }
     }
 
-    /// Returns the refusal for a limit that the operator has set.
-    fn refuse_above(
+    /// Returns the rejection for a limit that the operator has set.
+    fn reject_above(
         &'static self,
         rule: &'static Rule,
         found: impl fmt::Display,
@@ -94,7 +94,7 @@ impl Row {
     ) -> RuleViolation {
         RuleViolation {
             max: Some(max),
-            ..self.refuse(rule, found)
+            ..self.reject(rule, found)
         }
     }
 }
@@ -139,8 +139,8 @@ fn placeholder(text: &'static str) -> Option<(&'static str, (&'static str, &'sta
 impl std::error::Error for RuleViolation {}
 
 impl From<RuleViolation> for Status {
-    fn from(refusal: RuleViolation) -> Self {
-        Self::new(refusal.rule.code, refusal.to_string())
+    fn from(rejection: RuleViolation) -> Self {
+        Self::new(rejection.rule.code, rejection.to_string())
     }
 }
 

@@ -52,9 +52,9 @@ pub(crate) fn page() -> String {
         BTreeMap::new();
     for row in ALL {
         for rule in row.rules {
-            let refused = format!("`{}`", code_name(rule.code));
+            let rejected = format!("`{}`", code_name(rule.code));
             let status_of = |rpc: Rpc| match row.outcome_of(rpc) {
-                Outcome::Refused | Outcome::RefusedOfItem => refused.clone(),
+                Outcome::Rejected | Outcome::RejectedOfItem => rejected.clone(),
                 Outcome::Fails(what) => format!("`OK`, and the {what} fails"),
             };
             for status in BTreeSet::from_iter(row.rpcs.iter().map(|rpc| status_of(*rpc))) {

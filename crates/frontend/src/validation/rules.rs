@@ -1,4 +1,4 @@
-//! The rules: the condition, status and message of each refusal.
+//! The rules: the condition, status and message of each rejection.
 //!
 //! The messages say what to do, because several SDKs show them to the caller unchanged. `{field}` stands for the
 //! field's name in the contract, `{found}` for its value, `{max}` for the limit, and `{setting}` for the name of the
@@ -10,7 +10,7 @@ use tonic::Code::{
     ResourceExhausted, Unimplemented,
 };
 
-/// One reason to refuse a call.
+/// One reason to reject a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
     /// The condition under which the rule is broken, for the documentation.

@@ -55,12 +55,12 @@ fn sentences_have_only_known_placeholders_and_limits_only_where_there_are_some()
 }
 
 #[test]
-fn a_refusal_says_field_value_and_limit() {
-    let refusal = SIGNAL_REQUEST.refuse(&TEXT_LENGTH, 2000);
-    assert!(refusal.is(&SIGNAL_REQUEST, &TEXT_LENGTH));
+fn a_rejection_says_field_value_and_limit() {
+    let rejection = SIGNAL_REQUEST.reject(&TEXT_LENGTH, 2000);
+    assert!(rejection.is(&SIGNAL_REQUEST, &TEXT_LENGTH));
     let text = "requestId has 2000 bytes, but at most 1024 are allowed; use a shorter one";
-    assert_eq!(refusal.to_string(), text);
-    let status = Status::from(refusal);
+    assert_eq!(rejection.to_string(), text);
+    let status = Status::from(rejection);
     assert_eq!(
         (status.code(), status.message()),
         (tonic::Code::InvalidArgument, text)
@@ -78,7 +78,7 @@ fn a_refusal_says_field_value_and_limit() {
 }
 
 #[test]
-fn refusals_name_the_setting_of_each_limit_that_can_be_set() {
+fn rejections_name_the_setting_of_each_limit_that_can_be_set() {
     for rule in ALL.iter().flat_map(|row| row.rules) {
         let names = rule.text.contains("{setting}");
         let can_be_set = matches!(rule.max, Max::Setting(_));
@@ -94,19 +94,19 @@ fn refusals_name_the_setting_of_each_limit_that_can_be_set() {
 
 #[test]
 fn what_was_found_is_not_read_for_placeholders_and_is_cut() {
-    let refusal = fields::ORCHESTRATION_ID.refuse(&rules::NO_INSTANCE, "{max}{field}");
+    let rejection = fields::ORCHESTRATION_ID.reject(&rules::NO_INSTANCE, "{max}{field}");
     assert_eq!(
-        refusal.to_string(),
+        rejection.to_string(),
         "no orchestration instance with the id '{max}{field}' exists in this task hub"
     );
-    let long = fields::ORCHESTRATION_ID.refuse(&rules::NO_INSTANCE, "ü".repeat(100_000));
+    let long = fields::ORCHESTRATION_ID.reject(&rules::NO_INSTANCE, "ü".repeat(100_000));
     assert!(
         long.to_string()
             .contains(&format!("'{}…'", "ü".repeat(200)))
     );
     assert_ne!(
-        EVENT_NAME.refuse(&REQUIRED, ""),
-        fields::START_NAME.refuse(&REQUIRED, "")
+        EVENT_NAME.reject(&REQUIRED, ""),
+        fields::START_NAME.reject(&REQUIRED, "")
     );
 }
 

@@ -28,7 +28,7 @@ const ACTIVITY_REQUEST: u32 = 2;
 const TASK_SCHEDULED: u32 = 6;
 
 /// Place of a field of `TaskScheduledEvent` in `ActivityRequest`.
-enum Place {
+enum FieldLocation {
     /// Name, version and input have the same number.
     Kept,
     /// Trace context and tags have another number, after the two fields that only the request has.
@@ -37,12 +37,12 @@ enum Place {
     Dropped,
 }
 
-fn place(number: u32) -> Place {
+fn place(number: u32) -> FieldLocation {
     match number {
-        1..=3 => Place::Kept,
-        4 => Place::Moved(6),
-        5 => Place::Moved(7),
-        _ => Place::Dropped,
+        1..=3 => FieldLocation::Kept,
+        4 => FieldLocation::Moved(6),
+        5 => FieldLocation::Moved(7),
+        _ => FieldLocation::Dropped,
     }
 }
 
@@ -60,9 +60,9 @@ pub(crate) fn encode_activity(
     for field in Fields::of(scheduled) {
         let field = field?;
         match place(field.number) {
-            Place::Kept => from_event += field.whole.len(),
-            Place::Moved(_) => from_event += len_of(field.content().len()),
-            Place::Dropped => {}
+            FieldLocation::Kept => from_event += field.whole.len(),
+            FieldLocation::Moved(_) => from_event += len_of(field.content().len()),
+            FieldLocation::Dropped => {}
         }
     }
     let (id, execution) = (key.id.as_str(), activity.execution.as_str());
@@ -91,7 +91,7 @@ fn task_scheduled(event: &[u8]) -> Result<&[u8], MalformedEvent> {
 
 fn put_kept(out: &mut BytesMut, scheduled: &[u8]) {
     for field in Fields::of(scheduled).flatten() {
-        if matches!(place(field.number), Place::Kept) {
+        if matches!(place(field.number), FieldLocation::Kept) {
             out.put_slice(field.whole);
         }
     }
@@ -99,7 +99,7 @@ fn put_kept(out: &mut BytesMut, scheduled: &[u8]) {
 
 fn put_moved(out: &mut BytesMut, scheduled: &[u8]) {
     for field in Fields::of(scheduled).flatten() {
-        if let Place::Moved(number) = place(field.number) {
+        if let FieldLocation::Moved(number) = place(field.number) {
             put_bytes(out, number, field.content());
         }
     }

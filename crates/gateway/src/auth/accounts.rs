@@ -42,7 +42,7 @@ impl NodeAccounts {
     async fn change(&self, command: Command) -> Result<(), AccountError> {
         let reply = self.meta.propose(command).await;
         match reply.map_err(|error| AccountError::Unavailable(error.to_string()))? {
-            Reply::Refused(refusal) => Err(AccountError::Invalid(refusal.to_string())),
+            Reply::Rejected(rejection) => Err(AccountError::Invalid(rejection.to_string())),
             Reply::Done | Reply::Joined(_) | Reply::Hub(_) => {
                 // So that the caller's next request to this node finds the change in force.
                 self.gate.refresh();
@@ -291,7 +291,7 @@ impl Accounts for NodeAccounts {
                 Ok(issued) => Ok(session_cookie(&issued.token, over_tls, issued.seconds)),
                 Err(SignInError::Unavailable(reason)) => Err(AccountError::Unavailable(reason)),
                 Err(SignInError::Invalid(reason) | SignInError::Missing(reason)) => {
-                    notes.refused(reason.clone());
+                    notes.rejected(reason.clone());
                     if let Some(client) = client {
                         self.gate.limits().delay_after_failure(client).await;
                     }

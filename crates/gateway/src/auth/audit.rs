@@ -31,10 +31,10 @@ use tracing_appender::non_blocking::NonBlocking;
 use super::Gate;
 use super::requests::Origin;
 
-/// How often the same refusal is logged.
-const REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of refusals that are remembered for that.
-const REFUSALS_MAX: usize = 1_000;
+/// How often the same rejection is logged.
+const REJECTION_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of rejections that are remembered for that.
+const REJECTIONS_MAX: usize = 1_000;
 /// Maximum length of a field in the line of a call that has succeeded, in characters. The longest filter fits.
 const FIELD_CHARS_MAX: usize = 100_000;
 
@@ -42,13 +42,13 @@ const FIELD_CHARS_MAX: usize = 100_000;
 pub(super) struct AuditLog {
     scope: Audit,
     file: Option<NonBlocking>,
-    refusals: Mutex<HashMap<String, Instant>>,
+    rejections: Mutex<HashMap<String, Instant>>,
 }
 
 /// One line. In the file, it is a JSON object with these fields.
 #[derive(Clone, Copy, Serialize)]
 pub(super) struct Line<'a> {
-    /// `call` or `refusal`.
+    /// `call` or `rejection`.
     pub(super) message: &'static str,
     pub(super) subject: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,7 +77,7 @@ pub(super) struct Line<'a> {
 pub(super) enum Outcome {
     Ok,
     /// Its credential was not accepted, or lacks a right.
-    Refused(String),
+    Rejected(String),
     /// It has failed for this reason.
     Failed(String),
 }
@@ -124,7 +124,7 @@ impl AuditedCall {
             route: Some(route),
             mut changes,
             signed_in,
-            refusal,
+            rejection,
         } = self.notes.take()
         else {
             return;
@@ -134,7 +134,7 @@ impl AuditedCall {
             .caller
             .as_ref()
             .map_or(CredentialKind::None, |caller| caller.credential.kind);
-        let outcome = refusal.map_or(outcome, Outcome::Refused);
+        let outcome = rejection.map_or(outcome, Outcome::Rejected);
         // The values of a call that has failed may be the reason, and then have any length.
         let has_succeeded = matches!(outcome, Outcome::Ok);
         let shortened = |text: &str| match has_succeeded {
@@ -142,7 +142,7 @@ impl AuditedCall {
             false => excerpt::of(text).into_owned(),
         };
         let (message, outcome) = match outcome {
-            Outcome::Refused(reason) => ("refusal", excerpt::message(&reason).into_owned()),
+            Outcome::Rejected(reason) => ("refusal", excerpt::message(&reason).into_owned()),
             _ if !audit.includes(route.rule, &changes, credential) => return,
             Outcome::Ok => ("call", "ok".to_owned()),
             Outcome::Failed(reason) => ("call", reason),
@@ -154,7 +154,7 @@ impl AuditedCall {
         let (subject, address) = (identity.to_string(), self.origin.address.to_string());
         let (call, hub) = (shortened(&self.name), shortened(&route.hub));
         if message == "refusal"
-            && !audit.is_new_refusal(format!("{subject} {address} {call} {hub}"))
+            && !audit.is_new_rejection(format!("{subject} {address} {call} {hub}"))
         {
             return;
         }
@@ -219,7 +219,7 @@ impl AuditLog {
         Ok(Self {
             scope: settings.audit,
             file: file.map(|path| log_queue::open(Log::Audit, AuditFile(path))),
-            refusals: Mutex::default(),
+            rejections: Mutex::default(),
         })
     }
 
@@ -228,11 +228,11 @@ impl AuditLog {
         match self.scope {
             Audit::Off => false,
             Audit::All => rule.needs != Needs::Nothing,
-            Audit::Changes => rule.audit != Audited::IfRefused || rule.needs.is_by_content(),
+            Audit::Changes => rule.audit != Audited::IfRejected || rule.needs.is_by_content(),
         }
     }
 
-    /// Returns whether a call that was not refused gets a line.
+    /// Returns whether a call that was not rejected gets a line.
     fn includes(&self, rule: Rule, changes: &[Change], credential: CredentialKind) -> bool {
         match rule.audit {
             Audited::Always(_) => true,
@@ -241,25 +241,25 @@ impl AuditLog {
             {
                 true
             }
-            Audited::IfItChanges | Audited::IfRefused => {
+            Audited::IfItChanges | Audited::IfRejected => {
                 self.scope == Audit::All && rule.needs != Needs::Nothing
             }
         }
     }
 
-    fn is_new_refusal(&self, refusal: String) -> bool {
+    fn is_new_rejection(&self, rejection: String) -> bool {
         let now = Instant::now();
-        let mut refusals = self.refusals.lock();
-        if refusals
-            .get(&refusal)
-            .is_some_and(|at| *at + REFUSAL_INTERVAL > now)
+        let mut rejections = self.rejections.lock();
+        if rejections
+            .get(&rejection)
+            .is_some_and(|at| *at + REJECTION_INTERVAL > now)
         {
             return false;
         }
-        if refusals.len() >= REFUSALS_MAX {
-            refusals.clear();
+        if rejections.len() >= REJECTIONS_MAX {
+            rejections.clear();
         }
-        refusals.insert(refusal, now);
+        rejections.insert(rejection, now);
         true
     }
 

@@ -63,14 +63,14 @@ struct Inner {
 
 /// The reason why a credential is not accepted, or not yet.
 enum Unchecked {
-    Refused(SignInError),
+    Rejected(SignInError),
     /// The keys of this issuer have to be fetched.
     NeedsKeys(Arc<Issuer>),
 }
 
 impl From<SignInError> for Unchecked {
     fn from(error: SignInError) -> Self {
-        Self::Refused(error)
+        Self::Rejected(error)
     }
 }
 
@@ -330,7 +330,7 @@ impl Gate {
         match checked {
             Ok(caller) => Ok(caller),
             Err(_) if self.is_open() => Ok(self.rules().anonymous.clone()),
-            Err(Unchecked::Refused(error)) => Err(error),
+            Err(Unchecked::Rejected(error)) => Err(error),
             Err(Unchecked::NeedsKeys(issuer)) => Err(invalid(format!(
                 "{} has not announced the key that has signed this token",
                 issuer.checks.issuer

@@ -224,7 +224,7 @@ where
                         gate.rejections().record(self.sender(&request));
                     }
                     self.audited(&request, rule, None)
-                        .end(Outcome::Refused(reason.clone()));
+                        .end(Outcome::Rejected(reason.clone()));
                     gate.limits()
                         .delay_after_failure(self.peer.connection.client.ip())
                         .await;
@@ -242,7 +242,7 @@ where
         caller: Arc<Caller>,
     ) -> ResponseFuture<S::Future> {
         let gate = &self.guard.gate;
-        // An open server gives a token even for a wrong key. Its holder will be refused like a caller without one.
+        // An open server gives a token even for a wrong key. Its holder will be rejected like a caller without one.
         let is_known = *caller.identity() != Identity::Anonymous;
         self.count(if is_known {
             caller.credential.kind
@@ -251,10 +251,10 @@ where
         });
         let (path, hub) = (request.uri().path(), self.hub(&request));
         if !caller.permissions.permit(rule.needs, hub) {
-            let status = refusal(path, &caller, rule.needs, hub);
+            let status = rejection(path, &caller, rule.needs, hub);
             self.note_rejected(&request, status.message());
             self.audited(&request, rule, Some(caller))
-                .end(Outcome::Refused(status.message().to_owned()));
+                .end(Outcome::Rejected(status.message().to_owned()));
             return ResponseFuture::ready(status.into_http());
         }
         if let Err(reason) = gate.admit(&caller, if rule.needs.is_in_hub() { hub } else { "" })
@@ -290,7 +290,7 @@ where
             let response = response.await?;
             audited.end(match Status::from_header_map(response.headers()) {
                 Some(status) if status.code() == Code::PermissionDenied => {
-                    Outcome::Refused(status.message().to_owned())
+                    Outcome::Rejected(status.message().to_owned())
                 }
                 Some(status) if status.code() != Code::Ok => Outcome::failed(status.code()),
                 _ => Outcome::Ok,
@@ -300,7 +300,7 @@ where
         ResponseFuture::OfOthers(answer.boxed())
     }
 
-    /// Returns the task hub that a call names. The services refuse a call that names several, or an invalid one.
+    /// Returns the task hub that a call names. The services reject a call that names several, or an invalid one.
     fn hub<'a>(&'a self, request: &'a Request<Incoming>) -> &'a str {
         let named = request.headers().get(&longhaul_frontend::TASK_HUB_HEADER);
         named.map_or(&self.guard.default_hub, |hub| {
@@ -393,7 +393,7 @@ where
 }
 
 /// Returns the status for a call that the caller may not make.
-fn refusal(path: &str, caller: &Caller, needs: Needs, hub: &str) -> Status {
+fn rejection(path: &str, caller: &Caller, needs: Needs, hub: &str) -> Status {
     match caller.credential.kind {
         CredentialKind::None if !is_internal_hub(hub) => {
             if keda_calls::serves(path) && caller.permissions.is_empty() {
@@ -405,7 +405,7 @@ fn refusal(path: &str, caller: &Caller, needs: Needs, hub: &str) -> Status {
     }
 }
 
-/// Returns whether a call returns work, and must not be refused for load.
+/// Returns whether a call returns work, and must not be rejected for load.
 fn is_answer(path: &str) -> bool {
     let method = path.rsplit('/').next().unwrap_or_default();
     ["Complete", "Abandon", "Release"]

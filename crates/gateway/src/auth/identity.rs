@@ -93,7 +93,7 @@ async fn token(
     Extension(notes): Extension<AuditNotes>,
     Form(request): Form<TokenRequest>,
 ) -> Response {
-    let refusal = |status: StatusCode, error: &str, reason: String| {
+    let rejection = |status: StatusCode, error: &str, reason: String| {
         let body = json!({ "error": error, "error_description": reason });
         (status, Json(body)).into_response()
     };
@@ -102,14 +102,14 @@ async fn token(
             "the grant type {:?} is not client_credentials",
             request.grant_type
         );
-        return refusal(StatusCode::BAD_REQUEST, "unsupported_grant_type", reason);
+        return rejection(StatusCode::BAD_REQUEST, "unsupported_grant_type", reason);
     }
     let issued = match (&request.client_assertion, &request.client_secret) {
         (Some(assertion), _) => issue(&gate, &client, &notes, assertion, Accepted::Tokens).await,
         (None, Some(secret)) => issue(&gate, &client, &notes, secret, Accepted::Keys).await,
         (None, None) => {
             let reason = "the request has neither client_secret nor client_assertion";
-            return refusal(
+            return rejection(
                 StatusCode::BAD_REQUEST,
                 "invalid_request",
                 reason.to_owned(),
@@ -123,7 +123,7 @@ async fn token(
             "access_token": issued.token,
         }))
         .into_response(),
-        Err(error) => refusal(status(&error), "invalid_client", error.to_string()),
+        Err(error) => rejection(status(&error), "invalid_client", error.to_string()),
     }
 }
 
@@ -151,7 +151,7 @@ async fn issue(
     match &issued {
         Ok(_) => notes.object("sign in", "an access token".to_owned()),
         Err(SignInError::Invalid(reason)) => {
-            notes.refused(reason.clone());
+            notes.rejected(reason.clone());
             gate.note_rejected(None, client.address.ip(), reason);
             gate.limits().delay_after_failure(client.address.ip()).await;
         }

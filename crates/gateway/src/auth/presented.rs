@@ -28,7 +28,7 @@ pub(crate) enum Presented<'a> {
 /// Whether a request may use a session of the dashboard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Sessions {
-    /// Yes: the routes for browsers refuse requests that pages of other sites cause.
+    /// Yes: the routes for browsers reject requests that pages of other sites cause.
     Accepted,
     /// No.
     Ignored,

@@ -149,7 +149,7 @@ impl SignedIn {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
                 let reason = self.error.map(|error| error.to_string());
                 let reason = reason.or_else(|| error.map(|error| error.message.clone()));
-                Outcome::Refused(reason.unwrap_or_else(in_words))
+                Outcome::Rejected(reason.unwrap_or_else(in_words))
             }
             _ if status.is_success() || status.is_redirection() => Outcome::Ok,
             _ => error.map_or_else(
@@ -169,7 +169,7 @@ impl SignedIn {
     }
 }
 
-/// Returns whether a request names `localhost`, where a browser would refuse every other program's plain HTTP after
+/// Returns whether a request names `localhost`, where a browser would reject every other program's plain HTTP after
 /// `strict-transport-security`.
 fn is_for_localhost<B>(request: &axum::http::Request<B>) -> bool {
     let host = request
@@ -183,7 +183,7 @@ fn is_for_localhost<B>(request: &axum::http::Request<B>) -> bool {
 /// Lets a request through if its caller has the rights that the table names for its route. It is for routes outside the
 /// HTTP API, none of which is about a task hub.
 pub(crate) async fn require(route: MatchedPath, request: Request, next: Next) -> Response {
-    let refusal = |status: StatusCode, reason: &str| {
+    let rejection = |status: StatusCode, reason: &str| {
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
         (status, challenge, format!("{reason}\n")).into_response()
     };
@@ -201,13 +201,13 @@ pub(crate) async fn require(route: MatchedPath, request: Request, next: Next) ->
         _ if rule.needs == Needs::Nothing => next.run(request).await,
         Some(SignIn(Ok(caller))) => match caller.check(rule.needs, "") {
             Ok(()) => next.run(request).await,
-            Err(forbidden) => refusal(StatusCode::FORBIDDEN, &forbidden.0),
+            Err(forbidden) => rejection(StatusCode::FORBIDDEN, &forbidden.0),
         },
         Some(SignIn(Err(SignInError::Unavailable(reason)))) => {
-            refusal(StatusCode::SERVICE_UNAVAILABLE, reason)
+            rejection(StatusCode::SERVICE_UNAVAILABLE, reason)
         }
-        Some(SignIn(Err(error))) => refusal(StatusCode::UNAUTHORIZED, &error.to_string()),
-        None => refusal(
+        Some(SignIn(Err(error))) => rejection(StatusCode::UNAUTHORIZED, &error.to_string()),
+        None => rejection(
             StatusCode::UNAUTHORIZED,
             "the request has not been authenticated",
         ),

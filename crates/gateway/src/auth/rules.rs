@@ -199,7 +199,7 @@ fn watch_keys(
     })
 }
 
-/// Refuses a file that others may write, because they could add keys. Kubernetes mounts secrets with rights for the group,
+/// Rejects a file that others may write, because they could add keys. Kubernetes mounts secrets with rights for the group,
 /// so a file that others may read is only a reason for a warning.
 fn check_permissions(path: &Path) -> Result<(), KeyFileError> {
     use std::os::unix::fs::PermissionsExt;

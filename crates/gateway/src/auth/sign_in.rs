@@ -125,7 +125,7 @@ async fn callback(
     let finished = signing.finish(&here, returned, &headers, &notes).await;
     finished.map_or_else(
         |error| {
-            notes.refused(format!("{error:#}"));
+            notes.rejected(format!("{error:#}"));
             failed(&error)
         },
         |(token, seconds, back)| {
@@ -317,7 +317,7 @@ impl Signing {
 /// Sends `fields` to the token endpoint, and returns its answer.
 ///
 /// The secret goes into the form if the issuer allows that, and else into a header. Some issuers announce both ways, but
-/// accept only the one that the client was registered with, so a refusal of the client is tried the other way.
+/// accept only the one that the client was registered with, so a rejection of the client is tried the other way.
 async fn exchange(
     issuer: &Issuer,
     discovery: &Discovery,
@@ -356,9 +356,9 @@ async fn exchange(
             if allows("client_secret_post") {
                 let response = send(&[client_id, ("client_secret", secret.trim())], None).await?;
                 let error = serde_json::from_slice::<Value>(response.body()).unwrap_or_default();
-                let refuses_client = response.status() == StatusCode::UNAUTHORIZED
+                let rejects_client = response.status() == StatusCode::UNAUTHORIZED
                     || error["error"] == "invalid_client";
-                if refuses_client && allows("client_secret_basic") {
+                if rejects_client && allows("client_secret_basic") {
                     in_header.await?
                 } else {
                     response

@@ -435,7 +435,7 @@ mod tests {
         let Ok(response) = watched(complete(), &when, STREAMING_METHOD).await;
         ending_of(response.into_body()).await;
         assert_eq!(last_end(), [EndedBy::Server]);
-        let Ok(_refused) = watched(None, &when, "/Refused").await;
+        let Ok(_rejected) = watched(None, &when, "/Refused").await;
         assert_eq!(last_end(), [EndedBy::Server]);
         drop(watched(open(), &when, "/Brief").await);
         assert_eq!(last_end(), []);

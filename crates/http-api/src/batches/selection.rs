@@ -72,7 +72,7 @@ impl Counted {
     }
 }
 
-/// Refuses a job that may take more instances than the caller has confirmed.
+/// Rejects a job that may take more instances than the caller has confirmed.
 pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), ApiError> {
     let (reason, hint) = if !plan.complete {
         (
@@ -96,7 +96,7 @@ pub(crate) fn check_at_most(plan: &BatchPlan, shown: u64) -> Result<(), ApiError
     Err(ApiError::new(ErrorCode::FailedPrecondition, message).hint(hint))
 }
 
-/// Refuses a filter that would reopen instances without naming their status.
+/// Rejects a filter that would reopen instances without naming their status.
 pub(crate) fn check_names_status(terms: &[Term]) -> Result<(), ApiError> {
     match terms
         .iter()
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_is_refused_unless_it_is_known_to_take_no_more_than_was_shown() {
+    fn a_job_is_rejected_unless_it_is_known_to_take_no_more_than_was_shown() {
         for (eligible, complete, is_accepted) in [
             (4, true, true),
             (5, true, true),

@@ -34,7 +34,7 @@ const STEP_TIME: Duration = Duration::from_secs(3);
 const AT_ONCE: usize = 8;
 /// Number of instances that are read at once. Before each such group, the step checks whether the job was canceled.
 const LOT: usize = 100;
-/// Pause before the next attempt while a partition has no leader, or refuses new instances.
+/// Pause before the next attempt while a partition has no leader, or rejects new instances.
 const UNAVAILABLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Result of the action for one instance.
@@ -101,13 +101,13 @@ pub(super) async fn take(api: &ApiState, id_of_job: &str, mut job: Job) -> Resul
         }
         let lot = match next_lot(api, &hub, &mut job).await {
             Ok(lot) => lot,
-            Err(refusal) if refusal.code() == ErrorCode::Unavailable => {
+            Err(rejection) if rejection.code() == ErrorCode::Unavailable => {
                 tokio::time::sleep(UNAVAILABLE_PAUSE).await;
                 continue;
             }
             // The step keeps its progress, and the next one meets the error again.
             Err(_) if has_progress => break,
-            Err(refusal) => return Err(refusal),
+            Err(rejection) => return Err(rejection),
         };
         has_progress = true;
         let mut spared = spared(api, &key, &job, &lot).await;
@@ -206,7 +206,7 @@ async fn spared(
                     .or(has_open_tree.then_some(Need::Descendants))?;
                 Outcome::Skipped(need.to_string())
             }
-            Err(refusal) => Outcome::Failed(refusal.message().to_owned()),
+            Err(rejection) => Outcome::Failed(rejection.message().to_owned()),
         };
         Some((view.key.id.as_str().to_owned(), outcome))
     });
@@ -230,12 +230,12 @@ async fn retry_on<T, F: Future<Output = Result<T, ApiError>>>(
     call: impl Fn() -> F,
 ) -> Result<T, ApiError> {
     loop {
-        let refusal = match call().await {
-            Err(refusal) if refusal.code() == code => refusal,
+        let rejection = match call().await {
+            Err(rejection) if rejection.code() == code => rejection,
             outcome => return outcome,
         };
         if api.stopping().is_cancelled() || !is_wanted(api, job).await {
-            return Err(refusal);
+            return Err(rejection);
         }
         tokio::time::sleep(UNAVAILABLE_PAUSE).await;
     }
@@ -246,7 +246,7 @@ async fn is_repeated(api: &ApiState, job: &InstanceKey) -> bool {
     let Ok(Some(inspection)) = api.router().client(job).inspect(job).await else {
         return true;
     };
-    let is_first = |it: &Awaited| matches!(it, Awaited::Activity { standing: Some(it), .. } if !it.is_redelivered && it.setbacks == 0);
+    let is_first = |it: &Awaited| matches!(it, Awaited::Activity { standing: Some(it), .. } if !it.is_redelivered && it.failed_deliveries == 0);
     !inspection.awaited.iter().any(is_first)
 }
 
@@ -326,23 +326,23 @@ impl Change<'_> {
         let view = match self.recheck(view).await {
             Ok(Some(view)) => view,
             Ok(None) => return Outcome::Unmatched,
-            Err(refusal) => return Outcome::Failed(refusal.message().to_owned()),
+            Err(rejection) => return Outcome::Failed(rejection.message().to_owned()),
         };
         match self.clone().call(&view).await {
             Ok(id) => Outcome::Done(id),
-            Err(refusal) => match refusal.code() {
+            Err(rejection) => match rejection.code() {
                 // The state of the instance does not allow the action.
                 ErrorCode::FailedPrecondition | ErrorCode::NotFound | ErrorCode::AlreadyExists => {
-                    self.refused(&view, refusal.message().to_owned()).await
+                    self.rejected(&view, rejection.message().to_owned()).await
                 }
-                _ => Outcome::Failed(refusal.message().to_owned()),
+                _ => Outcome::Failed(rejection.message().to_owned()),
             },
         }
     }
 
     /// Returns the outcome for an instance whose state has not allowed the action. The rewind of a parent reaches its
     /// sub-orchestrations at any moment, so these are read again.
-    async fn refused(&self, view: &InstanceView, reason: String) -> Outcome {
+    async fn rejected(&self, view: &InstanceView, reason: String) -> Outcome {
         if self.operation.action() != BatchAction::Rewind || view.parent.is_none() {
             return Outcome::Skipped(reason);
         }

@@ -82,8 +82,8 @@ fn connected(service: Calls) -> DuplexStream {
 
 async fn take(task: Task<ApiState>, job: Job) -> longhaul::Result<Job> {
     let taken = step::take(&task, task.instance_id(), job).await;
-    Ok(taken.map_err(|refusal| match refusal.hint_text() {
-        Some(hint) => Failure::new(STEP, format!("{}; {hint}", refusal.message())),
-        None => Failure::new(STEP, refusal.message()),
+    Ok(taken.map_err(|rejection| match rejection.hint_text() {
+        Some(hint) => Failure::new(STEP, format!("{}; {hint}", rejection.message())),
+        None => Failure::new(STEP, rejection.message()),
     })?)
 }

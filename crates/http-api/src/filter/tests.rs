@@ -347,9 +347,9 @@ fn errors_name_the_term_and_the_correct_syntax() {
         ("root:perhaps", "`true` or `false`", "fields"),
         ("parent:@e@k", "reserved for entities", "ID of an instance"),
     ] {
-        let refusal = Filter::parse(text, &clock("UTC")).expect_err(text);
-        assert!(refusal.reason.contains(says), "{text}: {refusal:?}");
-        assert!(refusal.hint.contains(hint), "{text}: {refusal:?}");
+        let rejection = Filter::parse(text, &clock("UTC")).expect_err(text);
+        assert!(rejection.reason.contains(says), "{text}: {rejection:?}");
+        assert!(rejection.hint.contains(hint), "{text}: {rejection:?}");
     }
 }
 

@@ -3,8 +3,8 @@
 //! | spelling | treatment | example |
 //! |---|---|---|
 //! | has one meaning | is rewritten into the plain syntax | `error:'card declined' AND name:Pay` |
-//! | cannot be meant as the plain syntax reads it | is refused | `error:a OR error:b`, `status: failed` |
-//! | may be meant so | keeps that meaning in a search, with a warning; is refused in a batch job | `input:red,green` |
+//! | cannot be meant as the plain syntax reads it | is rejected | `error:a OR error:b`, `status: failed` |
+//! | may be meant so | keeps that meaning in a search, with a warning; is rejected in a batch job | `input:red,green` |
 //!
 //! The `text` of each resulting term is in the plain syntax, which batch jobs store.
 
@@ -186,7 +186,7 @@ fn check_for_value(word: &Word, next: Option<&Word>) -> Result<Option<String>, B
         let hint = "write it without a space after the colon, such as status:failed or name:Order";
         return Err(bad(word, "the value is missing", hint));
     }
-    // The other fields refuse an empty value by themselves.
+    // The other fields reject an empty value by themselves.
     Ok(None)
 }
 

@@ -23,7 +23,7 @@ const ATTEMPTS_MAX: usize = 50;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     Store,
-    /// It is refused if it lets work of a paused task queue go.
+    /// It is rejected if it lets work of a paused task queue go.
     KeepPauses,
     DryRun,
 }
@@ -70,9 +70,9 @@ pub(crate) async fn change<D: Into<Decision>>(
             let releases = releases(api, hub.id, &before, &after).await;
             if mode == Mode::KeepPauses && !releases.is_empty() {
                 let message = Phrase::join(releases, "; ").plain();
-                let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
+                let rejection = ApiError::new(ErrorCode::FailedPrecondition, message);
                 let hint = "add ?keepPauses=false to release this work";
-                return Err(refusal.about(KEEP_PAUSES).hint(hint));
+                return Err(rejection.about(KEEP_PAUSES).hint(hint));
             }
             notes.extend(releases);
         }

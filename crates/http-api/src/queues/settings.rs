@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_value_is_refused_with_the_right_form() {
+    fn a_wrong_value_is_rejected_with_the_right_form() {
         for (patch, expected) in [
             (json!({"rate": "fast"}), "100/s"),
             (json!({"concurrency": 0}), "pause the task queue"),
@@ -223,8 +223,8 @@ mod tests {
             (json!({"activities": ["*Card"]}), "only at the end"),
             (json!({"maxDeliveries": 0}), "1 or more"),
         ] {
-            let refused = after(std::slice::from_ref(&patch)).expect_err("it is wrong");
-            assert!(refused.contains(expected), "{patch}: {refused}");
+            let rejected = after(std::slice::from_ref(&patch)).expect_err("it is wrong");
+            assert!(rejected.contains(expected), "{patch}: {rejected}");
         }
     }
 }

@@ -12,7 +12,7 @@ const BYTES_MAX: usize = 4 << 20;
 /// The bytes that a name counts beyond its length, for the entry that holds it.
 const ENTRY_BYTES: usize = 64;
 
-/// Refuses a change that grows the task queues beyond the limit. Those that exceed it already can be paused, changed and reduced.
+/// Rejects a change that grows the task queues beyond the limit. Those that exceed it already can be paused, changed and reduced.
 pub(super) fn check(before: &HubQueues, after: &HubQueues) -> Result<(), ApiError> {
     let size = bytes(after);
     if size <= BYTES_MAX || size <= bytes(before) {
@@ -66,9 +66,9 @@ mod tests {
     fn task_queues_grow_up_to_the_limit() {
         let full = queues(FITTING, &listing());
         assert_eq!(check(&HubQueues::default(), &full), Ok(()));
-        let refusal = check(&full, &queues(FITTING + 1, &listing())).expect_err("too large");
+        let rejection = check(&full, &queues(FITTING + 1, &listing())).expect_err("too large");
         let expected = "would take 4210688 bytes, and the limit is 4194304";
-        assert!(refusal.message().contains(expected), "{refusal:?}");
+        assert!(rejection.message().contains(expected), "{rejection:?}");
     }
 
     #[test]

@@ -74,14 +74,18 @@ impl Combined {
     pub(super) fn add(&mut self, id: &str, plan: Result<RewindPlan, ApiError>) {
         let plan = match plan {
             Ok(plan) => plan,
-            Err(refusal)
+            Err(rejection)
                 if matches!(
-                    refusal.code(),
+                    rejection.code(),
                     ErrorCode::FailedPrecondition | ErrorCode::InvalidArgument
                 ) =>
             {
                 self.rewinds.checked += 1;
-                let why = refusal.message().rsplit("\": ").next().unwrap_or_default();
+                let why = rejection
+                    .message()
+                    .rsplit("\": ")
+                    .next()
+                    .unwrap_or_default();
                 return self.skip(id, why);
             }
             // The instance does not count as checked.

@@ -116,8 +116,8 @@ impl Wanted {
             .next()
             .filter(|it| ["call", "failedCall"].contains(it))
         {
-            let refusal = ApiError::invalid(format!("{field} requires from")).about(field);
-            return Err(refusal.hint("set from to the name of the step"));
+            let rejection = ApiError::invalid(format!("{field} requires from")).about(field);
+            return Err(rejection.hint("set from to the name of the step"));
         }
         if self.only_failed && self.from.is_some() {
             return Err(
@@ -184,8 +184,8 @@ pub(crate) async fn rewind(
     });
     let (events, checked) = match accepted {
         Ok(accepted) => accepted,
-        Err(refusal) => {
-            return Err(rejections::explain(api, (hub, key), &options, refusal).await);
+        Err(rejection) => {
+            return Err(rejections::explain(api, (hub, key), &options, rejection).await);
         }
     };
     let instance_id = key.id.as_str().to_owned();
@@ -214,8 +214,8 @@ pub(crate) async fn plan(
         .await?
     {
         Ok(preview) => preview,
-        Err(refusal) => {
-            return Err(rejections::explain_for_plan(api, (hub, key), &options, refusal).await);
+        Err(rejection) => {
+            return Err(rejections::explain_for_plan(api, (hub, key), &options, rejection).await);
         }
     };
     let situation = advice::Situation::read(router, key).await?;

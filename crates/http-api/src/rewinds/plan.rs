@@ -1,7 +1,7 @@
 //! Converts the plan of a rewind to the type of the API.
 
 use longhaul_engine::rewind::{
-    self, Before, ChildFate, Condition, Repeat, Restart, RewindOptions, WorkKind,
+    self, Before, ChildOutcome, Condition, Repeat, Restart, RewindOptions, WorkKind,
 };
 use longhaul_http_types::{
     Phrase, RewindCondition, RewindPlan, RewoundActivity, RewoundChild, RewoundMessage,
@@ -70,7 +70,7 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
     let results = descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildFate::GivesResult);
+        .filter(|it| it.fate == ChildOutcome::GivesResult);
     let steps = rewind::steps(&subject.events);
     let mut calls = words::count_calls(&steps);
     calls.truncate(LISTED_MAX);
@@ -163,23 +163,23 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
     } = descendant;
     let is_direct = parent == root;
     let starts_again = match fate {
-        ChildFate::Rewound | ChildFate::Reopened if is_direct => None,
-        ChildFate::StartsAgain(Restart::Purged) => Some("it was purged"),
-        ChildFate::StartsAgain(Restart::Terminated) => Some("it was terminated"),
-        ChildFate::StartsAgain(Restart::Replaced) => {
+        ChildOutcome::Rewound | ChildOutcome::Reopened if is_direct => None,
+        ChildOutcome::StartsAgain(Restart::Purged) => Some("it was purged"),
+        ChildOutcome::StartsAgain(Restart::Terminated) => Some("it was terminated"),
+        ChildOutcome::StartsAgain(Restart::Replaced) => {
             Some("another instance has its ID, and is replaced")
         }
-        ChildFate::StartsAgain(Restart::CalledAgain) => {
+        ChildOutcome::StartsAgain(Restart::CalledAgain) => {
             Some("the rewind goes back to before its call")
         }
-        ChildFate::Blocked => {
+        ChildOutcome::Blocked => {
             Some("an unfinished instance has its ID, so the call fails unless that one ends first")
         }
-        ChildFate::Rewound
-        | ChildFate::Reopened
-        | ChildFate::Continues
-        | ChildFate::GivesResult
-        | ChildFate::GivesFailure => return None,
+        ChildOutcome::Rewound
+        | ChildOutcome::Reopened
+        | ChildOutcome::Continues
+        | ChildOutcome::GivesResult
+        | ChildOutcome::GivesFailure => return None,
     };
     Some(RewoundChild {
         task_id: child.task_id,

@@ -22,11 +22,11 @@ pub(super) async fn explain(
     api: &ApiState,
     (hub, key): (&str, &InstanceKey),
     options: &RewindOptions,
-    mut refusal: RewindRejection,
+    mut rejection: RewindRejection,
 ) -> ApiError {
-    // The rewind of the parent is refused as well if its own parent has its result.
+    // The rewind of the parent is rejected as well if its own parent has its result.
     for _ in 0..ANCESTORS_MAX {
-        let RewindRejection::ParentHasResult { parent, .. } = &refusal else {
+        let RewindRejection::ParentHasResult { parent, .. } = &rejection else {
             break;
         };
         let parent = InstanceKey::new(key.hub, parent.clone());
@@ -39,27 +39,27 @@ pub(super) async fn explain(
             .preview_rewind(&parent, (&reopen, Compensations::Possible), api.timestamp())
             .await
         {
-            Ok(Err(above @ RewindRejection::ParentHasResult { .. })) => refusal = above,
+            Ok(Err(above @ RewindRejection::ParentHasResult { .. })) => rejection = above,
             _ => break,
         }
     }
     let mut steps = Vec::new();
     // Without the steps, the hint is only less precise, so an error is ignored.
-    if let RewindRejection::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = refusal
+    if let RewindRejection::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = rejection
         && let Ok(Some((_, subject))) = api.router().rewind_subject(key).await
     {
         steps = rewind::steps(&subject.events);
     }
     let mut advice = None;
-    if let RewindRejection::Unsafe(_) = refusal
+    if let RewindRejection::Unsafe(_) = rejection
         && let Ok(situation) = Situation::read(api.router(), key).await
     {
         advice = situation.advice(hub, &key.id);
     }
-    let refusal = describe((hub, &key.id), options, refusal, &steps);
+    let rejection = describe((hub, &key.id), options, rejection, &steps);
     match advice {
-        Some(advice) => refusal.hint(advice),
-        None => refusal,
+        Some(advice) => rejection.hint(advice),
+        None => rejection,
     }
 }
 
@@ -68,23 +68,25 @@ pub(super) async fn explain_for_plan(
     api: &ApiState,
     instance: (&str, &InstanceKey),
     options: &RewindOptions,
-    refusal: RewindRejection,
+    rejection: RewindRejection,
 ) -> ApiError {
-    let is_unknown = matches!(refusal, RewindRejection::Obstacle(Obstacle::NoSuchStep));
-    let refusal = explain(api, instance, options, refusal).await;
+    let is_unknown = matches!(rejection, RewindRejection::Obstacle(Obstacle::NoSuchStep));
+    let rejection = explain(api, instance, options, rejection).await;
     match is_unknown {
-        true => refusal.with_code(ErrorCode::InvalidArgument).about("from"),
-        false => refusal,
+        true => rejection
+            .with_code(ErrorCode::InvalidArgument)
+            .about("from"),
+        false => rejection,
     }
 }
 
 pub(super) fn describe(
     (hub, id): (&str, &InstanceId),
     options: &RewindOptions,
-    refusal: RewindRejection,
+    rejection: RewindRejection,
     steps: &[Step],
 ) -> ApiError {
-    let refuse = |why: &str| {
+    let reject = |why: &str| {
         ApiError::new(
             ErrorCode::FailedPrecondition,
             format!("cannot rewind instance {:?}: {why}", id.as_str()),
@@ -97,13 +99,13 @@ pub(super) fn describe(
         instance,
         in_hub
     );
-    let obstacle = match refusal {
+    let obstacle = match rejection {
         RewindRejection::Obstacle(obstacle) => obstacle,
         RewindRejection::NotFound => {
             return ApiError::not_found(format!("instance {:?} does not exist", id.as_str()));
         }
-        RewindRejection::NeedsUpgrade(refusal) => return refusal.into(),
-        RewindRejection::Unsafe(hazard) => return refuse(&hazard.to_string()),
+        RewindRejection::NeedsUpgrade(rejection) => return rejection.into(),
+        RewindRejection::Unsafe(hazard) => return reject(&hazard.to_string()),
         RewindRejection::ParentHasResult {
             parent,
             status,
@@ -117,7 +119,7 @@ pub(super) fn describe(
                 )
             });
             let command = words::command(hub, &parent, Some(&step.as_start()), true);
-            return refuse(&format!("{:?} already has its result", parent.as_str())).hint(phrase!(
+            return reject(&format!("{:?} already has its result", parent.as_str())).hint(phrase!(
                 "{first}rewind {parent} from its call with {command}; add --dry-run to see which steps repeat",
                 first,
                 parent = Phrase::name(&parent),
@@ -126,43 +128,43 @@ pub(super) fn describe(
         }
     };
     match obstacle {
-        Obstacle::NotFailed(status) => refuse(
+        Obstacle::NotFailed(status) => reject(
             &allowed_actions::of(render::status(status))
                 .rewind
                 .reason
                 .unwrap_or_default(),
         ),
-        Obstacle::Open(_) => refuse("it has not finished").hint(phrase!(
+        Obstacle::Open(_) => reject("it has not finished").hint(phrase!(
             "terminate it first with `longhaul instance terminate {instance} --hub {in_hub}`",
             instance,
             in_hub
         )),
         Obstacle::NeedsStep if steps.is_empty() => {
-            refuse("it has finished without calling any step").hint(restart)
+            reject("it has finished without calling any step").hint(restart)
         }
-        Obstacle::NeedsStep => refuse("it has completed, so a step to start from is required")
+        Obstacle::NeedsStep => reject("it has completed, so a step to start from is required")
             .hint(phrase!(
                 "add --from with one of its steps: {steps}",
                 steps = list(steps)
             )),
-        Obstacle::NeverRan => refuse("it was terminated before it started running").hint(restart),
+        Obstacle::NeverRan => reject("it was terminated before it started running").hint(restart),
         Obstacle::NoSuchStep => {
             let message = format!(
                 "instance '{id}' has not called an activity or sub-orchestration named '{name}'"
             );
-            let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
+            let rejection = ApiError::new(ErrorCode::FailedPrecondition, message);
             match steps.is_empty() {
-                true => refusal,
-                false => refusal.hint(phrase!("its steps are {steps}", steps = list(steps))),
+                true => rejection,
+                false => rejection.hint(phrase!("its steps are {steps}", steps = list(steps))),
             }
         }
         Obstacle::NoSuchCall { calls: 1 } => {
-            refuse(&format!("it has called '{name}' only once")).about("call")
+            reject(&format!("it has called '{name}' only once")).about("call")
         }
         Obstacle::NoSuchCall { calls } => {
-            refuse(&format!("it has called '{name}' only {calls} times")).about("call")
+            reject(&format!("it has called '{name}' only {calls} times")).about("call")
         }
-        Obstacle::ExecutionChanged => refuse("it has been rewound or restarted in the meantime")
+        Obstacle::ExecutionChanged => reject("it has been rewound or restarted in the meantime")
             .hint("check its current state before you rewind it again"),
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the advice, the refusals and the combined plans. The SDK scenarios follow the advice on real instances.
+//! Tests of the advice, the rejections and the combined plans. The SDK scenarios follow the advice on real instances.
 
 use bytes::Bytes;
 use longhaul_engine::Status;
@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::advice::{Decision, Plain, Situation};
 use super::batch::Combined;
-use super::{Wanted, refusals};
+use super::{Wanted, rejections};
 use crate::api_error::ApiError;
 
 fn id(text: &str) -> InstanceId {
@@ -227,15 +227,15 @@ fn a_sub_orchestration_is_left_to_a_parent_that_has_not_failed_with_it() {
 
 #[test]
 fn a_completed_instance_lists_the_steps_to_start_from() {
-    let refusal = RewindRejection::Obstacle(Obstacle::NeedsStep);
-    let refusal = rejections::describe(
+    let rejection = RewindRejection::Obstacle(Obstacle::NeedsStep);
+    let rejection = rejections::describe(
         ("shop", &id("a")),
         &RewindOptions::default(),
-        refusal,
+        rejection,
         &steps("Reserve Pay Pay"),
     );
     assert_eq!(
-        refusal.hint_text(),
+        rejection.hint_text(),
         Some("add --from with one of its steps: Reserve and Pay (2 calls)")
     );
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use longhaul_engine::Status;
-use longhaul_engine::rewind::{Before, ChildFate, Condition, ParentCallState, Restart, WorkKind};
+use longhaul_engine::rewind::{
+    Before, ChildOutcome, Condition, ParentCallState, Restart, WorkKind,
+};
 use longhaul_http_types::{Phrase, RewindWarning, phrase};
 
 use super::advice::{Decision, Plain};
@@ -144,7 +146,7 @@ fn blocked(facts: &Facts<'_>) -> Option<Phrase> {
         .descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildFate::Blocked);
+        .filter(|it| it.fate == ChildOutcome::Blocked);
     blocked.clone().next()?;
     Some(phrase!(
         "The rewind starts sub-orchestrations under IDs that are still in use. Those calls will fail unless you terminate the running \
@@ -207,11 +209,11 @@ fn repeats(facts: &Facts<'_>) -> Option<Phrase> {
 
 fn restarts(facts: &Facts<'_>) -> Option<Phrase> {
     let found = facts.preview.descendants.found.iter();
-    let restarted = found.filter(|it| matches!(it.fate, ChildFate::StartsAgain(_)));
+    let restarted = found.filter(|it| matches!(it.fate, ChildOutcome::StartsAgain(_)));
     restarted.clone().next()?;
     let has_terminated = restarted
         .clone()
-        .any(|it| it.fate == ChildFate::StartsAgain(Restart::Terminated));
+        .any(|it| it.fate == ChildOutcome::StartsAgain(Restart::Terminated));
     Some(phrase!(
         "Sub-orchestrations that start again from their beginning also repeat their successful steps: {names}.{reopen}",
         reopen = has_terminated
@@ -227,7 +229,7 @@ fn reopens(facts: &Facts<'_>) -> Option<Phrase> {
         .descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildFate::Reopened);
+        .filter(|it| it.fate == ChildOutcome::Reopened);
     reopened
         .clone()
         .next()

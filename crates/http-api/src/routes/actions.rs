@@ -45,10 +45,10 @@ async fn permitted(
 }
 
 fn check(permit: &ActionPermit, verb: &str, id: &str) -> Result<(), ApiError> {
-    allowed_actions::check(permit).map_err(|refusal| {
-        let reason = refusal.message();
+    allowed_actions::check(permit).map_err(|rejection| {
+        let reason = rejection.message();
         ApiError::new(
-            refusal.code(),
+            rejection.code(),
             format!("cannot {verb} instance {id:?}: {reason}"),
         )
     })
@@ -86,16 +86,16 @@ pub(super) async fn raise_event(
     if has_failed && event.keep_for_rewind == Some(true) {
         check_room_during_upgrade(&api, &key, &event).await?;
     } else {
-        let refusal = check(
+        let rejection = check(
             &allowed_actions::of(status).raise_event,
             "send an event to",
             &id,
         );
-        refusal.map_err(|refusal| match has_failed {
-            true => refusal.hint(
+        rejection.map_err(|rejection| match has_failed {
+            true => rejection.hint(
                 "to deliver the event when the instance is rewound, add --keep-for-rewind, or \"keepForRewind\": true",
             ),
-            false => refusal,
+            false => rejection,
         })?;
     }
     let input = input(event.input, event.input_text)?;
@@ -250,12 +250,12 @@ pub(super) async fn retry(
         audit::notes().instance(retry::GIVE_UP, key.id.as_str());
         return ok_json(retry::held(&api, &key, NextMismatch::Fails).await?);
     }
-    if let Err(refusal) = permitted(&api, &hub, &id, "retry", |it| it.retry).await {
+    if let Err(rejection) = permitted(&api, &hub, &id, "retry", |it| it.retry).await {
         // A suspended or ended instance can still have held activities.
         let is_for_status =
-            refusal.code() == ErrorCode::FailedPrecondition && how.replay != Some(true);
+            rejection.code() == ErrorCode::FailedPrecondition && how.replay != Some(true);
         if !is_for_status || !retry::may_have_held_work(&api, &key).await? {
-            return Err(refusal);
+            return Err(rejection);
         }
         audit::notes().instance("retry", key.id.as_str());
         return ok_json(retry::held(&api, &key, NextMismatch::Holds).await?);

@@ -51,8 +51,8 @@ pub(super) async fn list(
         (None, None) => format!("@{AGENT_PREFIX}"),
         (Some(name), key) => format!("@{name}@{}", key.unwrap_or_default()),
         (None, Some(_)) => {
-            let refusal = ApiError::invalid("a search by key requires the name of the entities");
-            return Err(refusal.about("key").hint("add the parameter name"));
+            let rejection = ApiError::invalid("a search by key requires the name of the entities");
+            return Err(rejection.about("key").hint("add the parameter name"));
         }
     };
     let query = EntityQuery {

@@ -132,8 +132,8 @@ async fn check_deletes_nothing(
         "send \"confirm\": \"{hub}\" to apply it",
         hub = Phrase::name(name)
     );
-    let refusal = ApiError::new(longhaul_http_types::ErrorCode::FailedPrecondition, message);
-    Err(refusal.about("confirm").hint(hint))
+    let rejection = ApiError::new(longhaul_http_types::ErrorCode::FailedPrecondition, message);
+    Err(rejection.about("confirm").hint(hint))
 }
 
 /// Creates a task hub.

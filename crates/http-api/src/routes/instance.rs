@@ -217,7 +217,7 @@ pub(super) async fn why(
 ) -> JsonResult<Why> {
     let (hub, key) = key(&api, &hub, &id)?;
     match why::instance(&api, &hub, key.id.clone()).await {
-        Err(refusal) if refusal.code() == ErrorCode::NotFound => {
+        Err(rejection) if rejection.code() == ErrorCode::NotFound => {
             Err(wrong_hub::not_found(&api, &caller, &hub, &key.id).await)
         }
         explained => ok_json(caller.shown(&hub.name, explained?)),
@@ -336,7 +336,7 @@ fn item(
         taken_over: item_status.is_taken_over.then_some(true),
         redelivered: item_status.is_redelivered.then_some(true),
         until: until.map(render::time),
-        attempt: (item_status.setbacks > 0).then_some(item_status.setbacks + 1),
+        attempt: (item_status.failed_deliveries > 0).then_some(item_status.failed_deliveries + 1),
         worker,
         ..bare(kind, state)
     }

@@ -217,8 +217,8 @@ pub(super) async fn counts(
     if api.look_up(&key).await?.is_some() {
         instance = match instance::get(State(api), caller, Path((hub, COUNTS.to_owned()))).await {
             Ok(Json(instance)) => Some(instance),
-            Err(refusal) if refusal.code() == ErrorCode::NotFound => None,
-            Err(refusal) => return Err(refusal),
+            Err(rejection) if rejection.code() == ErrorCode::NotFound => None,
+            Err(rejection) => return Err(rejection),
         };
     }
     ok_json(Counts {

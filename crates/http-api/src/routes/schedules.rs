@@ -331,8 +331,8 @@ async fn start_request(
             let message = format!(
                 "schedule {name} is in the worker's large payload store, which the server cannot read"
             );
-            let refusal = ApiError::new(ErrorCode::FailedPrecondition, message);
-            Err(refusal.hint("start its orchestration with `longhaul instance start`"))
+            let rejection = ApiError::new(ErrorCode::FailedPrecondition, message);
+            Err(rejection.hint("start its orchestration with `longhaul instance start`"))
         }
     }
 }

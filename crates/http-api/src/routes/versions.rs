@@ -36,8 +36,8 @@ pub(super) async fn list(
 ) -> JsonResult<Versions> {
     let (hub, name) = (api.hub(&hub)?.id, name.as_deref());
     if name == Some("") {
-        let refusal = ApiError::invalid("the name is empty").about("name");
-        return Err(refusal.hint("leave it out to count all orchestrations"));
+        let rejection = ApiError::invalid("the name is empty").about("name");
+        return Err(rejection.hint("leave it out to count all orchestrations"));
     }
     let permit = api.budget().take().await?;
     let as_of = api.now();

@@ -78,8 +78,8 @@ pub(crate) async fn queue(
         ScheduleOutcome::Rejected => Err(ApiError::new(ErrorCode::FailedPrecondition, reason)),
         ScheduleOutcome::Queued => {
             let message = format!("the backfill is stored, but {reason}");
-            let refusal = ApiError::new(ErrorCode::Unavailable, message);
-            Err(refusal.hint("repeat the request; no due time runs twice"))
+            let rejection = ApiError::new(ErrorCode::Unavailable, message);
+            Err(rejection.hint("repeat the request; no due time runs twice"))
         }
     }
 }
@@ -95,8 +95,8 @@ fn check_repeats_nothing(schedule: &Schedule, times: &[Second]) -> Result<(), Ap
     let message = format!(
         "{which} may have run already, in an instance that was deleted, or before the schedule was created or changed"
     );
-    let refusal = ApiError::new(ErrorCode::FailedPrecondition, message).about("allowRepeats");
-    Err(refusal.hint("choose another range, or send \"allowRepeats\": true"))
+    let rejection = ApiError::new(ErrorCode::FailedPrecondition, message).about("allowRepeats");
+    Err(rejection.hint("choose another range, or send \"allowRepeats\": true"))
 }
 
 pub(super) fn needs_cron() -> ApiError {

@@ -71,8 +71,8 @@ pub(crate) async fn target(api: &ApiState, hub: &Hub, name: &str) -> Result<Enti
         entities.into_iter().partition(Entity::will_exist);
     if lasting.len() > 1 {
         let duplicate = duplicate_id(name, &hub.name);
-        let refusal = ApiError::new(ErrorCode::FailedPrecondition, duplicate.what);
-        return Err(refusal.about("id").hint(duplicate.advice_parts));
+        let rejection = ApiError::new(ErrorCode::FailedPrecondition, duplicate.what);
+        return Err(rejection.about("id").hint(duplicate.advice_parts));
     }
     let being_deleted = others.into_iter().find(|it| it.stored.is_some());
     lasting

@@ -20,29 +20,29 @@ impl From<Invalid> for ApiError {
     }
 }
 
-fn refuse<T>(field: &str, message: impl Into<String>) -> Result<T, ApiError> {
+fn reject<T>(field: &str, message: impl Into<String>) -> Result<T, ApiError> {
     Err(ApiError::invalid(message).about(field))
 }
 
 /// Checks the request for a new schedule. Returns its kind and its ID.
 pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &str), ApiError> {
     let Some(id) = &request.id else {
-        return refuse("id", "a new schedule needs id");
+        return reject("id", "a new schedule needs id");
     };
     if request.orchestration.is_none() {
-        return refuse("orchestration", "a new schedule needs orchestration");
+        return reject("orchestration", "a new schedule needs orchestration");
     }
     let kind = match (&request.cron, request.interval_seconds) {
         (Some(_), None) => Kind::Cron,
         (None, Some(_)) => Kind::Interval,
         (None, None) => {
-            return refuse(
+            return reject(
                 "intervalSeconds",
                 "a new schedule needs intervalSeconds or cron",
             );
         }
         (Some(_), Some(_)) => {
-            return refuse(
+            return reject(
                 "cron",
                 "a schedule has either an interval or a cron expression",
             );
@@ -50,17 +50,17 @@ pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &s
     };
     common(request, kind)?;
     if id.contains('@') {
-        return refuse("id", "a schedule ID cannot contain @");
+        return reject("id", "a schedule ID cannot contain @");
     }
     // HTTP clients would take these for parts of a path.
     if kind == Kind::Cron && matches!(id.as_str(), "." | "..") {
-        return refuse("id", "a schedule ID cannot be . or ..");
+        return reject("id", "a schedule ID cannot be . or ..");
     }
     if let Err(error) = InstanceId::parse(&manual_run_id(id, now)) {
         let message = format!(
             "the IDs of its runs would be invalid: {error}; a schedule ID can have up to {SCHEDULE_ID_CHARS_MAX} characters"
         );
-        return refuse("id", message);
+        return reject("id", message);
     }
     match kind {
         Kind::Cron => cron(request, &Settings::default(), now)?,
@@ -72,7 +72,7 @@ pub(crate) fn creation(request: &ScheduleRequest, now: Time) -> Result<(Kind, &s
 /// Checks the rules for an update that don't depend on the current settings.
 pub(crate) fn update(request: &ScheduleRequest, kind: Kind) -> Result<(), ApiError> {
     if request.id.is_some() {
-        return refuse("id", "the ID of a schedule cannot be changed");
+        return reject("id", "the ID of a schedule cannot be changed");
     }
     if *request == ScheduleRequest::default() {
         return Err(ApiError::invalid("the request changes nothing"));
@@ -90,7 +90,7 @@ fn common(request: &ScheduleRequest, kind: Kind) -> Result<(), ApiError> {
         ),
     ];
     if let Some((field, _)) = texts.iter().find(|(_, text)| text.as_deref() == Some("")) {
-        return refuse(field, format!("{field} is empty"));
+        return reject(field, format!("{field} is empty"));
     }
     let recreate = "to switch between an interval and a cron expression, delete the schedule and create it again";
     let use_cron = "create a cron schedule instead";
@@ -183,7 +183,7 @@ pub(crate) fn cron(
         ScheduleSetting::EndAt => request.end_at.is_some(),
     };
     if request.clear.iter().flatten().any(is_set) {
-        return refuse("clear", "a setting cannot be both set and removed");
+        return reject("clear", "a setting cannot be both set and removed");
     }
     let settings = present.clone().with(cron_changes(request));
     // A stored expression keeps its meaning.
@@ -206,7 +206,7 @@ pub(crate) fn interval(
         .interval_seconds
         .is_some_and(|it| !range.contains(&it))
     {
-        return refuse(
+        return reject(
             "intervalSeconds",
             "the interval must be from 1 second to 100 years",
         );
@@ -214,10 +214,10 @@ pub(crate) fn interval(
     let start = request.start_at.or_else(|| Some(present?.start_at?.time));
     let end = request.end_at.or_else(|| Some(present?.end_at?.time));
     if start.zip(end).is_some_and(|(start, end)| start > end) {
-        return refuse("endAt", "the end is before the start");
+        return reject("endAt", "the end is before the start");
     }
     if request.end_at.is_some_and(|end| end <= now) {
-        return refuse(
+        return reject(
             "endAt",
             "the end has passed, so the schedule would delete itself",
         );
@@ -227,7 +227,7 @@ pub(crate) fn interval(
         .as_deref()
         .map(InstanceId::parse)
     {
-        Some(Err(error)) => refuse(
+        Some(Err(error)) => reject(
             "orchestrationInstanceId",
             format!("the instance ID is invalid: {error}"),
         ),
@@ -343,11 +343,11 @@ mod tests {
                 "both set and removed",
             ),
         ] {
-            let refusal = create(base, &changes).expect_err("rejected");
+            let rejection = create(base, &changes).expect_err("rejected");
             assert!(
-                refusal.message().contains(message),
+                rejection.message().contains(message),
                 "{changes}: {}",
-                refusal.message()
+                rejection.message()
             );
         }
     }

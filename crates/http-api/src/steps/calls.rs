@@ -28,7 +28,7 @@ pub(crate) struct Calls {
 /// One attempt of a step.
 #[derive(Debug)]
 pub(crate) struct Call {
-    pub(crate) begin: Place,
+    pub(crate) begin: EventLocation,
     /// `eventId` of its first event, if the orchestrator has caused that.
     pub(crate) id: Option<i32>,
     pub(crate) kind: StepKind,
@@ -45,7 +45,7 @@ pub(crate) struct Call {
 
 /// The place of an event in a history.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct EventLocation {
     pub(crate) index: u64,
     /// Number of the orchestrator's turn.
     pub(super) turn: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Place {
 /// The end of a call.
 #[derive(Debug)]
 pub(crate) struct End {
-    pub(crate) place: Place,
+    pub(crate) place: EventLocation,
     pub(crate) delivery: Delivery,
     /// The hash of its result, or its innermost error.
     pub(crate) outcome: Result<u64, Cause>,
@@ -66,7 +66,13 @@ impl Call {
         self.end.as_ref()?.outcome.as_ref().err()
     }
 
-    fn new(begin: Place, id: i32, kind: StepKind, name: String, input: Option<&str>) -> Self {
+    fn new(
+        begin: EventLocation,
+        id: i32,
+        kind: StepKind,
+        name: String,
+        input: Option<&str>,
+    ) -> Self {
         // Python's SDK sends no input with the first attempt, and an empty one with the others.
         let input = input.filter(|it| !it.is_empty());
         Self {
@@ -109,7 +115,12 @@ pub(crate) fn read(events: impl Iterator<Item = (HistoryEvent, Delivery)>) -> Ca
         let at = render::time(render::from_wire(event.timestamp.unwrap_or_default()));
         match event.event_type {
             Some(EventType::OrchestratorStarted(_)) => turn += 1,
-            Some(body) => reader.read(Place { index, turn, at }, event.event_id, body, delivery),
+            Some(body) => reader.read(
+                EventLocation { index, turn, at },
+                event.event_id,
+                body,
+                delivery,
+            ),
             None => {}
         }
     }
@@ -117,7 +128,7 @@ pub(crate) fn read(events: impl Iterator<Item = (HistoryEvent, Delivery)>) -> Ca
 }
 
 impl Reader {
-    fn read(&mut self, place: Place, id: i32, event: EventType, delivery: Delivery) {
+    fn read(&mut self, place: EventLocation, id: i32, event: EventType, delivery: Delivery) {
         let call =
             |kind, name, input: Option<String>| Call::new(place, id, kind, name, input.as_deref());
         let end = |outcome| End {

@@ -109,7 +109,7 @@ impl Facts<'_> {
     }
 }
 
-/// Returns whether the last failure is the server's refusal of a payload.
+/// Returns whether the last failure is the server's rejection of a payload.
 fn is_too_large(failures: &FailureCount) -> bool {
     innermost(&failures.details).is_some_and(|(error_type, _)| error_type == PAYLOAD_TOO_LARGE)
 }

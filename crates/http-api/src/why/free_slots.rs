@@ -14,9 +14,9 @@ use super::{Facts, format, reason};
 /// A wait beside a free slot is usual up to this time, because the numbers are collected one after the other.
 const BRIEF_WAIT: Duration = Duration::from_secs(5);
 
-/// Number of setbacks from which an item may be a suspect, of which a worker gets only a few. The leader reports most such cases,
+/// Number of failed deliveries from which an item may be a suspect, of which a worker gets only a few. The leader reports most such cases,
 /// but not if the worker has suspects of other nodes.
-const SUSPECT_SETBACKS: u32 = 2;
+const SUSPECT_FAILED_DELIVERIES: u32 = 2;
 
 /// A queued work item, and the workers that accept it.
 pub(super) struct Wait<'a> {
@@ -26,7 +26,7 @@ pub(super) struct Wait<'a> {
     pub(super) kind: WorkKind,
     pub(super) name: &'a str,
     pub(super) version: Option<&'a str>,
-    pub(super) setbacks: u32,
+    pub(super) failed_deliveries: u32,
     pub(super) hold: Option<&'a Hold>,
     pub(super) takers: Vec<&'a WorkerStream>,
 }
@@ -142,8 +142,10 @@ impl Facts<'_> {
             );
             return Some(reason(ReasonKind::Limited, text));
         }
-        if wait.setbacks >= SUSPECT_SETBACKS && ready.iter().all(|it| used(it, wait.kind) > 0) {
-            return Some(isolated(waited, wait.setbacks));
+        if wait.failed_deliveries >= SUSPECT_FAILED_DELIVERIES
+            && ready.iter().all(|it| used(it, wait.kind) > 0)
+        {
+            return Some(isolated(waited, wait.failed_deliveries));
         }
         let is_for_them = |row: &&WaitingWork| {
             let accepts = |it: &&WorkerStream| {
@@ -229,7 +231,9 @@ impl Obstacle {
                 "does not accept it",
                 "add it to the work item filters of a connected worker",
             ),
-            Self::Blocked(Blocked::CrashIsolation) => return isolated(&wait.waited, wait.setbacks),
+            Self::Blocked(Blocked::CrashIsolation) => {
+                return isolated(&wait.waited, wait.failed_deliveries);
+            }
             Self::Blocked(Blocked::NoFreeThread | Blocked::NoFreeSlot) => {
                 return without_threads(wait);
             }
@@ -247,11 +251,11 @@ impl Obstacle {
     }
 }
 
-fn isolated(waited: &Phrase, setbacks: u32) -> Reason {
+fn isolated(waited: &Phrase, failed_deliveries: u32) -> Reason {
     let text = phrase!(
-        "{waited}. It has come back {setbacks} times, and a worker gets only a few items at a time that were repeatedly lost.",
+        "{waited}. It has come back {failed_deliveries} times, and a worker gets only a few items at a time that were repeatedly lost.",
         waited,
-        setbacks
+        failed_deliveries
     );
     reason(ReasonKind::Retrying, text)
         .with_advice("check the worker logs; an additional worker would take it now")

@@ -77,14 +77,14 @@ fn with_status(status: Status) -> Inspection {
     inspection
 }
 
-fn at(place: ItemLocation, setbacks: u32) -> ItemStatus {
+fn at(place: ItemLocation, failed_deliveries: u32) -> ItemStatus {
     ItemStatus {
         place,
         since: earlier(180),
         is_taken_over: false,
         is_redelivered: false,
-        setbacks,
-        parked: setbacks > 20,
+        failed_deliveries,
+        parked: failed_deliveries > 20,
         overlong_bytes: None,
         abandon_reason: None,
         hold: None,
@@ -205,7 +205,8 @@ fn each_state_has_its_reason() {
         timer_id: 1,
         fire_at: later(60),
     };
-    let delayed = |setbacks| with_work(at(ItemLocation::Delayed(later(8)), setbacks));
+    let delayed =
+        |failed_deliveries| with_work(at(ItemLocation::Delayed(later(8)), failed_deliveries));
     let lost = with_work(at(ItemLocation::Leased(None), 0));
     let sealed = Inspection {
         is_sealed: true,

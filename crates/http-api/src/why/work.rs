@@ -17,7 +17,7 @@ use super::free_slots::Wait;
 use super::{Facts, format, non_determinism, reason};
 use crate::render;
 
-/// Advice for a work item that is refused or parked.
+/// Advice for a work item that is rejected or parked.
 pub(super) const CAME_BACK_ADVICE: &str = "check the worker logs: each one abandoned it or lost its connection; \
                                            deploy corrected code or the previous version, or terminate the instance";
 
@@ -85,7 +85,7 @@ impl<'a> WorkerPool<'a> {
                 since: *scheduled_at,
                 is_taken_over: false,
                 is_redelivered: false,
-                setbacks: 0,
+                failed_deliveries: 0,
                 parked: false,
                 overlong_bytes: None,
                 mismatch: None,
@@ -176,7 +176,7 @@ impl<'a> WorkerPool<'a> {
         }
         Reason {
             since: Some(render::time(group.since)),
-            attempt: (group.setbacks > 0).then_some(group.setbacks + 1),
+            attempt: (group.failed_deliveries > 0).then_some(group.failed_deliveries + 1),
             ..group.describe(reason.with_text(text))
         }
     }
@@ -257,7 +257,7 @@ impl<'a> WorkerPool<'a> {
             kind: render::kind_to_engine(group.kind),
             name: group.class.0,
             version: group.class.1,
-            setbacks: group.setbacks,
+            failed_deliveries: group.failed_deliveries,
             hold: group.hold.as_ref(),
             takers: takers.iter().map(|it| it.stream).collect(),
         };
@@ -382,7 +382,7 @@ impl<'a> WorkerPool<'a> {
                 ..reason(ReasonKind::Parked, text).with_advice(advice)
             };
         }
-        let times = format::count(group.setbacks.into(), "time", "times");
+        let times = format::count(group.failed_deliveries.into(), "time", "times");
         let next = self.facts.when(until);
         let (kind, severity, advice) = match group.parked {
             true => (ReasonKind::Parked, Concern::Attention, CAME_BACK_ADVICE),
@@ -416,19 +416,19 @@ impl<'a> WorkerPool<'a> {
             Some(worker) => Phrase::name(&worker.id),
             None => "a worker".into(),
         };
-        let text = match group.setbacks {
+        let text = match group.failed_deliveries {
             0 => phrase!(
                 "{called} has been running on {who} for {since}.",
                 called,
                 who,
                 since
             ),
-            setbacks => phrase!(
+            failed_deliveries => phrase!(
                 "{called} has been running on {who} for {since}, attempt {attempt}.",
                 called,
                 who,
                 since,
-                attempt = setbacks + 1
+                attempt = failed_deliveries + 1
             ),
         };
         let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
@@ -469,7 +469,7 @@ struct Group<'a> {
     place: ItemLocation,
     since: Timestamp,
     is_taken_over: bool,
-    setbacks: u32,
+    failed_deliveries: u32,
     parked: bool,
     overlong_bytes: Option<u64>,
     abandon_reason: Option<String>,
@@ -487,7 +487,7 @@ impl<'a> Group<'a> {
             place: item_status.place.clone(),
             since: item_status.since,
             is_taken_over: item_status.is_taken_over,
-            setbacks: item_status.setbacks,
+            failed_deliveries: item_status.failed_deliveries,
             parked: item_status.parked,
             overlong_bytes: item_status.overlong_bytes,
             abandon_reason: item_status.abandon_reason.clone(),
@@ -501,7 +501,7 @@ impl<'a> Group<'a> {
     fn join(&mut self, other: &Self) {
         self.count += other.count;
         self.since = self.since.min(other.since);
-        self.setbacks = self.setbacks.max(other.setbacks);
+        self.failed_deliveries = self.failed_deliveries.max(other.failed_deliveries);
         if let (Some(own), Some(other)) = (&mut self.mismatch, &other.mismatch) {
             own.since = own.since.min(other.since);
         }

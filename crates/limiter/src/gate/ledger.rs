@@ -104,7 +104,7 @@ impl Ledger {
     }
 
     /// Forgets all holders. The session must have ended, so that no permit holds a place.
-    pub(super) fn clear_places(&mut self) {
+    pub(super) fn clear_instance_slots(&mut self) {
         self.holders = Holders::default();
         for account in Vec::from_iter(self.entries.keys().cloned()) {
             self.update(&account, |it, _| it.usage.instances = 0);

@@ -11,8 +11,8 @@ use super::lane::{Lane, LaneId, Wanted};
 use super::lookups::Lookups;
 use super::meter::{Allowance, Meter};
 use super::passing::Passing;
-use super::place_counts::SessionNumber;
 use super::ranking::{LeftoverReason, Ranking};
+use super::slot_counts::SessionNumber;
 use super::start_order::StartOrder;
 use super::tenants::{ROUNDS, Round, Tenants};
 use super::{Limit, Status};
@@ -110,21 +110,21 @@ impl QueueState {
         returned: u32,
         now: Instant,
     ) {
-        let instances = self.tenants.place_counts.get(tenant, session);
+        let instances = self.tenants.slot_counts.get(tenant, session);
         self.replace(tenant, [Usage { instances, ..old }, new], returned, now);
-        let counts = &mut self.tenants.place_counts;
+        let counts = &mut self.tenants.slot_counts;
         counts.set(tenant, session, new.instances);
     }
 
     /// Records that a session has fetched a permit for a new instance.
     pub(super) fn note_fetched_place(&mut self, tenant: &str, session: SessionNumber) {
-        let counts = &mut self.tenants.place_counts;
+        let counts = &mut self.tenants.slot_counts;
         counts.set(tenant, session, counts.get(tenant, session) + 1);
     }
 
     /// Stops counting the instances of a session.
-    pub(super) fn release_places(&mut self, session: SessionNumber) {
-        let (instances, blocked) = self.tenants.release_places(session);
+    pub(super) fn release_instance_slots(&mut self, session: SessionNumber) {
+        let (instances, blocked) = self.tenants.release_instance_slots(session);
         self.total
             .replace(Usage::of_instances(instances), Usage::default(), 0);
         blocked.iter().for_each(|it| self.unblock(it));

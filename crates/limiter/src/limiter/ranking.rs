@@ -22,7 +22,7 @@ pub(super) enum LeftoverReason {
     Unclaimed,
     /// See [`Demand::is_given_back`].
     GivenBack,
-    /// Both, as when the only worker that had not refused its items is gone.
+    /// Both, as when the only worker that had not rejected its items is gone.
     Both,
 }
 

@@ -10,7 +10,7 @@ use std::time::Instant;
 use super::Limit;
 use super::lane::LaneId;
 use super::meter::{Allowance, Meter};
-use super::place_counts::{PlaceCounts, SessionNumber};
+use super::slot_counts::{SessionNumber, SlotCounts};
 use crate::definition::Definition;
 use crate::protocol::{Need, Usage};
 use crate::values::{Priority, Tenant};
@@ -42,7 +42,7 @@ pub(super) struct Tenants {
     /// The tenants that were active recently. All others have only their `place_counts`.
     states: BTreeMap<Tenant, State>,
     /// The instances that the partitions know about. A meter also counts the permits that they have not fetched yet.
-    pub(super) place_counts: PlaceCounts,
+    pub(super) slot_counts: SlotCounts,
     /// The last turn of any tenant, by round.
     clocks: [u64; ROUNDS],
     /// The tenants that have reached a limit, for as long as they wait in a lane.
@@ -82,7 +82,7 @@ impl Tenants {
     pub(super) fn new(origin: Instant, seed: u64) -> Self {
         Self {
             states: BTreeMap::new(),
-            place_counts: PlaceCounts::new(seed),
+            slot_counts: SlotCounts::new(seed),
             clocks: [0; ROUNDS],
             blocked: BTreeMap::new(),
             next_tokens: BTreeSet::new(),
@@ -97,7 +97,7 @@ impl Tenants {
 
     fn state(&mut self, definition: &Definition, tenant: &Tenant, now: Instant) -> &mut State {
         let new = || State {
-            meter: Meter::new(self.origin, self.place_counts.total(tenant)),
+            meter: Meter::new(self.origin, self.slot_counts.total(tenant)),
             last_turns: None,
         };
         let state = self.states.entry(tenant.clone()).or_insert_with(new);
@@ -217,15 +217,15 @@ impl Tenants {
     }
 
     /// Stops counting the instances of a session. Returns their number, and the blocked tenants that had some.
-    pub(super) fn release_places(&mut self, session: SessionNumber) -> (u32, Vec<Tenant>) {
-        let held = |tenant: &str| self.place_counts.get(tenant, session);
+    pub(super) fn release_instance_slots(&mut self, session: SessionNumber) -> (u32, Vec<Tenant>) {
+        let held = |tenant: &str| self.slot_counts.get(tenant, session);
         for (tenant, state) in &mut self.states {
             let usage = Usage::of_instances(held(tenant));
             state.meter.replace(usage, Usage::default(), 0);
         }
         let blocked = self.blocked.keys().filter(|it| held(it) > 0);
         let blocked = Vec::from_iter(blocked.cloned());
-        (self.place_counts.remove(session), blocked)
+        (self.slot_counts.remove(session), blocked)
     }
 
     /// See [`Meter::room`].
@@ -271,7 +271,7 @@ impl Tenants {
         let limits = definition.limits_of(tenant);
         match self.states.get(tenant) {
             Some(state) => state.meter.places(limits, need),
-            None => Meter::new(self.origin, self.place_counts.total(tenant)).places(limits, need),
+            None => Meter::new(self.origin, self.slot_counts.total(tenant)).places(limits, need),
         }
     }
 

@@ -22,7 +22,7 @@ fn valid() -> Definition {
     definition
 }
 
-fn refused(change: impl FnOnce(&mut Definition)) -> Option<&'static str> {
+fn rejected(change: impl FnOnce(&mut Definition)) -> Option<&'static str> {
     let mut definition = valid();
     change(&mut definition);
     definition.check().err().map(|it| it.field)
@@ -37,7 +37,7 @@ fn queues(numbers: std::ops::Range<usize>) -> Change {
 }
 
 #[test]
-fn the_first_number_beyond_each_bound_is_refused() {
+fn the_first_number_beyond_each_bound_is_rejected() {
     #[rustfmt::skip]
     let cases: [(&str, u32, u32, Set); 17] = [
         ("concurrency", 1, 0, |it, n| it.limits.concurrency = Some(n)),
@@ -59,27 +59,27 @@ fn the_first_number_beyond_each_bound_is_refused() {
         ("entities", 1, 0, |it, n| it.names[2] = vec!["a".repeat(n as usize)]),
     ];
     for (field, last, beyond, set) in cases {
-        assert_eq!(refused(|it| set(it, last)), None, "{field} {last}");
-        assert_eq!(refused(|it| set(it, beyond)), Some(field), "{beyond}");
+        assert_eq!(rejected(|it| set(it, last)), None, "{field} {last}");
+        assert_eq!(rejected(|it| set(it, beyond)), Some(field), "{beyond}");
     }
 }
 
 #[test]
 fn a_name_has_no_spaces_at_its_ends_and_a_star_only_at_its_end() {
-    let refused = |name: &str| refused(|it| it.names[1] = vec![name.to_owned()]);
+    let rejected = |name: &str| rejected(|it| it.names[1] = vec![name.to_owned()]);
     for name in ["*", "Import*", "Send mail"] {
-        assert_eq!(refused(name), None, "{name}");
+        assert_eq!(rejected(name), None, "{name}");
     }
     for name in ["*Import", "Im*port", "Import**", " Import", "Import "] {
-        assert_eq!(refused(name), Some("activities"), "{name}");
+        assert_eq!(rejected(name), Some("activities"), "{name}");
     }
 }
 
 #[test]
-fn a_setting_without_the_one_that_it_refines_is_refused() {
-    let without_rate = refused(|it| (it.burst, it.limits.rate) = (Some(5), None));
-    let without_key = refused(|it| (it.tenant, it.tenant_limits) = (None, it.limits));
-    let own_without_key = refused(|it| (it.tenant, own(it).weight) = (None, Some(2)));
+fn a_setting_without_the_one_that_it_refines_is_rejected() {
+    let without_rate = rejected(|it| (it.burst, it.limits.rate) = (Some(5), None));
+    let without_key = rejected(|it| (it.tenant, it.tenant_limits) = (None, it.limits));
+    let own_without_key = rejected(|it| (it.tenant, own(it).weight) = (None, Some(2)));
     assert_eq!(
         [without_rate, without_key, own_without_key],
         ["burst", "tenant", "tenant"].map(Some)

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use longhaul_limiter::{
-    Account, Answer, Change, Definition, Gate, HubQueues, LaneKey, Limit, Limiter, Limits, Need,
-    PERMIT_LIFETIME, Pause, Place, Priority, SILENCE_MAX, SessionId, Status, Vacancy,
+    Account, Change, Definition, Gate, HubQueues, LaneKey, Limit, Limiter, Limits, Need,
+    PERMIT_LIFETIME, Pause, Place, Priority, ReportResponse, SILENCE_MAX, SessionId, Status,
+    Vacancy,
 };
 use longhaul_types::HashRange;
 
@@ -205,7 +206,7 @@ impl Cluster {
             };
             (leader.reported, has_reported) = (self.now, true);
             match self.limiter.report(report, self.now) {
-                Answer::Permits {
+                ReportResponse::Permits {
                     grants,
                     is_contended,
                     vacancies,
@@ -213,7 +214,7 @@ impl Cluster {
                     gate.receive(leader.id, grants, is_contended, self.now);
                     leader.vacancies.extend(vacancies);
                 }
-                Answer::Reopen { .. } => gate.close(),
+                ReportResponse::Reopen { .. } => gate.close(),
             }
         }
         has_reported
@@ -691,4 +692,3 @@ fn a_tenant_without_a_backlog_passes_the_permits_of_one_with() {
     next.sort_unstable();
     assert_eq!(next, ["large", "small", "tiny"]);
 }
-

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use longhaul_limiter::{
-    Account, Answer, Gate, Grant, HubQueues, LaneKey, Limiter, Need, Place, Priority, Report,
-    SessionId,
+    Account, Gate, Grant, HubQueues, LaneKey, Limiter, Need, Place, Priority, Report,
+    ReportResponse, SessionId,
 };
 use longhaul_types::HashRange;
 
@@ -162,7 +162,7 @@ enum Message {
     Report(usize, Report),
     /// The same, after the limiter's barrier.
     Confirmed(usize, Report),
-    Answer(SessionId, u64, Answer),
+    ReportResponse(SessionId, u64, ReportResponse),
 }
 
 struct World {
@@ -445,14 +445,14 @@ impl World {
                 if self.hosts[host].stops.is_none_or(|at| at > self.now) {
                     let (id, sequence) = (report.session, report.sequence);
                     let answer = self.answer(host, report);
-                    self.send(Message::Answer(id, sequence, answer));
+                    self.send(Message::ReportResponse(id, sequence, answer));
                 }
             }
-            Message::Answer(id, sequence, answer) => self.receive(id, sequence, answer),
+            Message::ReportResponse(id, sequence, answer) => self.receive(id, sequence, answer),
         }
     }
 
-    fn answer(&mut self, host: usize, mut report: Report) -> Answer {
+    fn answer(&mut self, host: usize, mut report: Report) -> ReportResponse {
         let now = self.instant();
         let host = &mut self.hosts[host];
         if self.bug == Some(Bug::AcceptsOlderSession) {
@@ -470,13 +470,13 @@ impl World {
         }
         let (id, next) = (report.session, report.sequence + 1);
         let answer = host.limiter.report(report, now);
-        if matches!(answer, Answer::Permits { .. }) {
+        if matches!(answer, ReportResponse::Permits { .. }) {
             host.sessions.insert(id.range, (id, next));
         }
         answer
     }
 
-    fn receive(&mut self, id: SessionId, sequence: u64, answer: Answer) {
+    fn receive(&mut self, id: SessionId, sequence: u64, answer: ReportResponse) {
         let (now, instant) = (self.now, self.instant());
         let is_sender = |it: &&mut Leader| (it.id.range, it.id.term) == (id.range, id.term);
         let Some(leader) = self.leaders.iter_mut().find(is_sender) else {
@@ -484,7 +484,7 @@ impl World {
         };
         let is_awaited = (leader.id, leader.phase) == (id, Phase::Calling(sequence));
         match answer {
-            Answer::Permits {
+            ReportResponse::Permits {
                 grants,
                 is_contended,
                 ..
@@ -494,16 +494,16 @@ impl World {
                 leader.enter(Phase::Open, now + REPORT_INTERVAL);
             }
             // The gate has to ignore it.
-            Answer::Permits { grants, .. } if leader.id != id => {
+            ReportResponse::Permits { grants, .. } if leader.id != id => {
                 let is_rewritten = self.bug == Some(Bug::TakesEarlierAnswers);
                 let id = if is_rewritten { leader.id } else { id };
                 leader.gate.receive(id, grants, true, instant);
             }
-            Answer::Reopen { limiter } if is_awaited => {
+            ReportResponse::Reopen { limiter } if is_awaited => {
                 leader.limiter = limiter;
                 leader.enter(Phase::Closed, now);
             }
-            Answer::Permits { .. } | Answer::Reopen { .. } => {}
+            ReportResponse::Permits { .. } | ReportResponse::Reopen { .. } => {}
         }
     }
 

@@ -136,7 +136,7 @@ impl ContinuousBackup {
     /// The request cannot reach them, or the uploads have ended.
     pub fn renew_bases(&self) -> Result<Millis, String> {
         let (mut exchange, now) = (self.0.exchange.lock(), self.0.now());
-        history::refuse_if_diverged(&self.0).map_err(|error| error.to_string())?;
+        history::reject_if_diverged(&self.0).map_err(|error| error.to_string())?;
         exchange.failure.clone().map_or(Ok(()), Err)?;
         exchange.note_times(0, now.0);
         exchange.unsent.suspects_damage = true;

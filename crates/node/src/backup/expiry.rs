@@ -46,7 +46,7 @@ pub(super) async fn run(shared: Arc<Shared>, meta: Meta, node: NodeId) {
         }
         if !meta.leadership().borrow().is_leader {
             (*shared.stored.lock(), due, pause) = (None, Instant::now(), interval);
-            expiry.refusal = None;
+            expiry.rejection = None;
         } else if is_probed && due <= Instant::now() {
             match delete_expired(&shared, &mut expiry, node).await {
                 // Often at first, so that the status of a new backup soon has its size.
@@ -55,7 +55,7 @@ pub(super) async fn run(shared: Arc<Shared>, meta: Meta, node: NodeId) {
             }
             due = Instant::now() + pause;
         }
-        *shared.forbidden_deletion.lock() = expiry.refusal.as_ref().map(ToString::to_string);
+        *shared.forbidden_deletion.lock() = expiry.rejection.as_ref().map(ToString::to_string);
         was_known = shared.stored.lock().is_some();
         sleep(interval).await;
     }

@@ -23,7 +23,7 @@ const SEGMENTS_MAX: usize = 256;
 /// Number of the last entries that are compared. Those of Raft itself are all alike.
 const COMPARED: usize = 8;
 
-const REFUSAL: &str = "the bucket has another history of this cluster";
+const REJECTION: &str = "the bucket has another history of this cluster";
 
 /// The comparisons of one process.
 #[derive(Default)]
@@ -46,7 +46,7 @@ impl History {
                 .map(|it| Some(it.ends));
             self.ends = ends.or_else(BucketError::unless_forbidden)?;
         }
-        refuse_if_diverged(shared)
+        reject_if_diverged(shared)
     }
 
     /// Compares the logs of the partitions that this node leads for the first time.
@@ -86,7 +86,7 @@ impl History {
             }
             ends.remove(&partition);
         }
-        refuse_if_diverged(shared)
+        reject_if_diverged(shared)
     }
 }
 
@@ -112,11 +112,11 @@ async fn first_difference(files: &Files, id: PartitionId, segment: &Segment) -> 
         .map(|it| it.0)
 }
 
-pub(super) fn refuse_if_diverged(shared: &Shared) -> Result<(), ReadError> {
+pub(super) fn reject_if_diverged(shared: &Shared) -> Result<(), ReadError> {
     shared
         .diverged
         .get()
-        .map_or(Ok(()), |_| Err(ReadError::Unusable(REFUSAL.to_owned())))
+        .map_or(Ok(()), |_| Err(ReadError::Unusable(REJECTION.to_owned())))
 }
 
 /// Ends the uploads of this node.
@@ -126,7 +126,7 @@ pub(super) fn stop_uploads(shared: &Shared, diverged: Diverged) {
         tracing::error!(
             partition,
             index,
-            "{REFUSAL}; nothing is uploaded until backup.url names another place"
+            "{REJECTION}; nothing is uploaded until backup.url names another place"
         );
     }
 }

@@ -5,7 +5,7 @@ use longhaul_cluster::durable_file::FileError;
 
 use super::DataDir;
 
-/// Holds the version as text. It is not part of the identity, because earlier releases refuse unknown fields there.
+/// Holds the version as text. It is not part of the identity, because earlier releases reject unknown fields there.
 const FILE: &str = "newest-protocol";
 
 impl DataDir {

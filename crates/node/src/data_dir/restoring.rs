@@ -4,7 +4,7 @@
 //! DATA/.restoring/…  ─ move ─►  DATA/…, identity.json last  ─►  first start removes the mark `restored`
 //! ```
 //!
-//! Until `identity.json` has moved, the directory belongs to no node: a server refuses it, and another restore begins anew.
+//! Until `identity.json` has moved, the directory belongs to no node: a server rejects it, and another restore begins anew.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! Tests of data directories across restarts, and of those that must be refused.
+//! Tests of data directories across restarts, and of those that must be rejected.
 
 use std::fs;
 
@@ -26,7 +26,7 @@ fn open(dir: &TempDir) -> Result<DataDir, OpenError> {
 }
 
 /// Checks that opening fails, with a message that contains every part.
-fn check_refused(dir: &TempDir, parts: &[&str]) {
+fn check_rejected(dir: &TempDir, parts: &[&str]) {
     let error = open(dir).expect_err("must be refused").to_string();
     for part in parts {
         assert!(error.contains(part), "{part:?} in {error:?}");
@@ -97,10 +97,10 @@ fn missing_directories_are_created_for_their_owner_alone() {
 }
 
 #[test]
-fn a_second_process_is_refused_with_the_name_of_the_first() {
+fn a_second_process_is_rejected_with_the_name_of_the_first() {
     let dir = new_dir();
     let first = open(&dir).expect("new");
-    check_refused(&dir, &[&std::process::id().to_string(), "--data"]);
+    check_rejected(&dir, &[&std::process::id().to_string(), "--data"]);
     drop(first);
     open(&dir).expect("free again");
 }
@@ -118,15 +118,15 @@ fn a_raised_format_survives_later_changes_and_never_falls() {
 }
 
 #[test]
-fn other_formats_are_refused() {
+fn other_formats_are_rejected() {
     let dir = new_dir();
     let new_format = r#"{"format": 7, "cluster_id": 5, "node": {"id": 1}}"#;
     fs::write(dir.path().join("identity.json"), new_format).expect("written");
-    check_refused(&dir, &["format 7", "formats 2 to 6", "identity.json"]);
+    check_rejected(&dir, &["format 7", "formats 2 to 6", "identity.json"]);
 }
 
 #[test]
-fn damaged_identities_are_refused() {
+fn damaged_identities_are_rejected() {
     let dir = new_dir();
     let mut data = open(&dir).expect("new");
     data.become_member(MEMBERSHIP).expect("new");
@@ -144,18 +144,18 @@ fn damaged_identities_are_refused() {
     ] {
         assert_ne!(bad, good);
         fs::write(&path, bad).expect("written");
-        check_refused(&dir, &["damaged", "identity.json"]);
+        check_rejected(&dir, &["damaged", "identity.json"]);
     }
     fs::write(&path, good).expect("written");
     open(&dir).expect("whole again");
 }
 
 #[test]
-fn data_without_identity_is_refused() {
+fn data_without_identity_is_rejected() {
     for found in ["wal", "state"] {
         let dir = new_dir();
         fs::create_dir(dir.path().join(found)).expect("created");
-        check_refused(&dir, &[found, "identity.json"]);
+        check_rejected(&dir, &[found, "identity.json"]);
     }
     let volume = new_dir();
     fs::create_dir(volume.path().join("lost+found")).expect("created");
@@ -181,7 +181,7 @@ fn the_data_of_a_removed_node_is_not_used_again() {
     fs::write(data.catalog_file().path, "old").expect("written");
     data.removal_mark().create_empty().expect("written");
     drop(data);
-    check_refused(&dir, &["was removed from its cluster", "node.rejoin"]);
+    check_rejected(&dir, &["was removed from its cluster", "node.rejoin"]);
 
     let begin = |fresh: Fresh| DataDir::open(dir.path(), fresh).expect("begins anew");
     let again = Fresh {
@@ -211,16 +211,16 @@ fn drafted(dir: &TempDir) -> Restoring {
 }
 
 #[test]
-fn an_interrupted_restore_is_refused_by_a_server_and_repeated_by_a_restore() {
+fn an_interrupted_restore_is_rejected_by_a_server_and_repeated_by_a_restore() {
     for has_moved_a_part in [false, true] {
         let dir = new_dir();
         let restoring = drafted(&dir);
         if has_moved_a_part {
             fs::rename(restoring.draft().join("state"), dir.path().join("state")).expect("moved");
         }
-        check_refused(&dir, &["in use"]);
+        check_rejected(&dir, &["in use"]);
         drop(restoring);
-        check_refused(&dir, &["interrupted", "longhaul restore"]);
+        check_rejected(&dir, &["interrupted", "longhaul restore"]);
 
         drafted(&dir).finish().expect("moved");
         assert!(matches!(

@@ -1,4 +1,4 @@
-//! Gauges of the node's memory limit, and of the parts that refuse calls when they are full.
+//! Gauges of the node's memory limit, and of the parts that reject calls when they are full.
 
 use std::sync::Arc;
 

@@ -25,7 +25,7 @@ impl Hubs for HubsOverRpc {
 
     fn first_use(&self, name: HubName) -> BoxFuture<Option<HubId>, HubManagementError> {
         let registry = self.registry.clone();
-        async move { registry.first_use(&name).await.map_err(refused) }.boxed()
+        async move { registry.first_use(&name).await.map_err(rejected) }.boxed()
     }
 
     fn create(&self, name: HubName, existing: Existing) -> BoxFuture<(), HubManagementError> {
@@ -59,13 +59,13 @@ impl HubsOverRpc {
         let change = tokio::spawn(change);
         async move {
             let outcome = change.await.expect("a change does not panic");
-            outcome.map_err(refused)
+            outcome.map_err(rejected)
         }
         .boxed()
     }
 }
 
-fn refused(error: HubError) -> HubManagementError {
+fn rejected(error: HubError) -> HubManagementError {
     match error {
         HubError::Full { .. } => HubManagementError::TooMany { max: HUBS_MAX },
         HubError::QueuesFull => HubManagementError::Unavailable(error.to_string()),

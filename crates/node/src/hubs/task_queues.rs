@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use longhaul_cluster::catalog::{Catalog, Command, Refusal, Reply};
+use longhaul_cluster::catalog::{Catalog, Command, Rejection, Reply};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_partition::TaskQueues;
 use longhaul_types::HubName;
@@ -76,9 +76,9 @@ impl HubRegistry {
             .await
             .map_err(HubError::Unavailable)?
         {
-            Reply::Refused(Refusal::QueuesChanged) => Ok(false),
-            Reply::Refused(Refusal::QueuesFull) => Err(HubError::QueuesFull),
-            Reply::Refused(refusal) => Err(HubError::Unavailable(refusal.to_string())),
+            Reply::Rejected(Rejection::QueuesChanged) => Ok(false),
+            Reply::Rejected(Rejection::QueuesFull) => Err(HubError::QueuesFull),
+            Reply::Rejected(rejection) => Err(HubError::Unavailable(rejection.to_string())),
             Reply::Done | Reply::Joined(_) | Reply::Hub(_) => Ok(true),
         }
     }

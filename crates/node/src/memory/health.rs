@@ -47,15 +47,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_warning_comes_before_the_refusals() {
+    fn a_warning_comes_before_the_rejections() {
         for (used, expected) in [
             (799, None),
             (800, Some(false)),
             (999, Some(false)),
             (1_000, Some(true)),
         ] {
-            let refuses = judge(used, 1_000).map(|it| it.what.contains("so new instances"));
-            assert_eq!(refuses, expected, "{used}");
+            let rejects = judge(used, 1_000).map(|it| it.what.contains("so new instances"));
+            assert_eq!(rejects, expected, "{used}");
         }
     }
 }

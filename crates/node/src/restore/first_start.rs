@@ -12,7 +12,7 @@ use longhaul_peer::ClusterId;
 
 use crate::data_dir::DataDir;
 use crate::machine::Machine;
-use crate::other_peers::{Answer, INTERVAL, OtherPeers};
+use crate::other_peers::{INTERVAL, OtherPeers, PeerStatus};
 
 /// Bytes at the beginning of a restored cluster's id that are random. The others name the backup.
 const RANDOM_BYTES: usize = 8;
@@ -43,20 +43,20 @@ pub(crate) async fn settle(
     let precedes_me = |name: &str| !is_listed || name < me.as_str();
     loop {
         match decide(ours.cluster_id, precedes_me, &others.ask().await) {
-            Verdict::Serve => return Ok(data.keep_restored()?),
-            Verdict::Join(node) => {
+            FirstStart::Serve => return Ok(data.keep_restored()?),
+            FirstStart::Join(node) => {
                 tracing::info!(
                     node,
                     "another node has restored the same backup; deleting this node's copy, and joining it"
                 );
                 return Ok(data.discard_restored(machine.fresh_directory())?);
             }
-            Verdict::Refuse(node, cluster) => bail!(
+            FirstStart::Reject(node, cluster) => bail!(
                 "this node was restored or recovered, but {node} belongs to cluster {}, and both would run the same orchestrations; \
                  stop all nodes of that cluster and empty their data directories, or move this node's data away to join that cluster",
                 ClusterId(cluster)
             ),
-            Verdict::Wait(node, reason) if node != logged => {
+            FirstStart::Wait(node, reason) if node != logged => {
                 tracing::warn!(
                     node,
                     reason,
@@ -64,38 +64,43 @@ pub(crate) async fn settle(
                 );
                 logged = node.to_owned();
             }
-            Verdict::Wait(..) => {}
+            FirstStart::Wait(..) => {}
         }
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict<'a> {
+enum FirstStart<'a> {
     Serve,
     /// This node serves the same backup already.
     Join(&'a str),
     /// This node belongs to a cluster with other data.
-    Refuse(&'a str, [u8; 16]),
+    Reject(&'a str, [u8; 16]),
     /// This node comes first, and has not answered for this reason.
     Wait(&'a str, &'a str),
 }
 
-fn decide(ours: [u8; 16], precedes_me: impl Fn(&str) -> bool, answers: &[Answer]) -> Verdict<'_> {
+fn decide(
+    ours: [u8; 16],
+    precedes_me: impl Fn(&str) -> bool,
+    answers: &[PeerStatus],
+) -> FirstStart<'_> {
     let mut members = answers
         .iter()
         .filter_map(|it| Some((&*it.name, *it.cluster.as_ref().ok()?.as_ref()?)));
     let has_other_data =
         |(_, cluster): &(&str, [u8; 16])| cluster[RANDOM_BYTES..] != ours[RANDOM_BYTES..];
     if let Some((node, cluster)) = members.clone().find(has_other_data) {
-        return Verdict::Refuse(node, cluster);
+        return FirstStart::Reject(node, cluster);
     }
     if let Some((node, _)) = members.next() {
-        return Verdict::Join(node);
+        return FirstStart::Join(node);
     }
     let mut earlier = answers.iter().filter(|it| precedes_me(&it.name));
-    let silent = earlier.find_map(|it| Some(Verdict::Wait(&it.name, it.cluster.as_ref().err()?)));
-    silent.unwrap_or(Verdict::Serve)
+    let silent =
+        earlier.find_map(|it| Some(FirstStart::Wait(&it.name, it.cluster.as_ref().err()?)));
+    silent.unwrap_or(FirstStart::Serve)
 }
 
 #[cfg(test)]
@@ -113,18 +118,22 @@ mod tests {
         let (empty, silent) = (Ok(None), Err("down".to_owned()));
         let (same, other) = (restored(2, 7), restored(2, 8));
         for (n1, n3, expected) in [
-            (empty.clone(), silent.clone(), Verdict::Serve),
-            (silent.clone(), empty.clone(), Verdict::Wait("n1", "down")),
-            (Ok(Some(same)), silent.clone(), Verdict::Join("n1")),
-            (silent, Ok(Some(same)), Verdict::Join("n3")),
-            (empty, Ok(Some(other)), Verdict::Refuse("n3", other)),
+            (empty.clone(), silent.clone(), FirstStart::Serve),
+            (
+                silent.clone(),
+                empty.clone(),
+                FirstStart::Wait("n1", "down"),
+            ),
+            (Ok(Some(same)), silent.clone(), FirstStart::Join("n1")),
+            (silent, Ok(Some(same)), FirstStart::Join("n3")),
+            (empty, Ok(Some(other)), FirstStart::Reject("n3", other)),
             (
                 Ok(Some(same)),
                 Ok(Some(other)),
-                Verdict::Refuse("n3", other),
+                FirstStart::Reject("n3", other),
             ),
         ] {
-            let answers = [("n1", n1), ("n3", n3)].map(|(name, cluster)| Answer {
+            let answers = [("n1", n1), ("n3", n3)].map(|(name, cluster)| PeerStatus {
                 name: name.into(),
                 cluster,
             });

@@ -6,7 +6,7 @@
 use longhaul_config::Config;
 
 use crate::data_dir;
-use crate::other_peers::{Answer, INTERVAL, OtherPeers};
+use crate::other_peers::{INTERVAL, OtherPeers, PeerStatus};
 
 /// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have answered.
 ///
@@ -27,13 +27,13 @@ pub async fn reason_against(config: &Config) -> anyhow::Result<Option<String>> {
     let mut printed = String::new();
     loop {
         let waiting = match decide(&others.ask().await) {
-            Verdict::Restore => return Ok(None),
-            Verdict::Join(name) => {
+            RestoreDecision::Restore => return Ok(None),
+            RestoreDecision::Join(name) => {
                 return Ok(Some(format!(
                     "{name} belongs to a cluster, which this node joins"
                 )));
             }
-            Verdict::Wait(name, reason) => {
+            RestoreDecision::Wait(name, reason) => {
                 format!("waiting for {name}, which may belong to a cluster: {reason}")
             }
         };
@@ -51,7 +51,7 @@ fn other_restorer<'a>(peers: impl Iterator<Item = &'a str>, me: &str) -> Option<
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict<'a> {
+enum RestoreDecision<'a> {
     Restore,
     /// This node belongs to a cluster.
     Join(&'a str),
@@ -59,14 +59,14 @@ enum Verdict<'a> {
     Wait(&'a str, &'a str),
 }
 
-fn decide(answers: &[Answer]) -> Verdict<'_> {
+fn decide(answers: &[PeerStatus]) -> RestoreDecision<'_> {
     if let Some(member) = answers.iter().find(|it| matches!(it.cluster, Ok(Some(_)))) {
-        return Verdict::Join(&member.name);
+        return RestoreDecision::Join(&member.name);
     }
     let silent = answers
         .iter()
-        .find_map(|it| Some(Verdict::Wait(&it.name, it.cluster.as_ref().err()?)));
-    silent.unwrap_or(Verdict::Restore)
+        .find_map(|it| Some(RestoreDecision::Wait(&it.name, it.cluster.as_ref().err()?)));
+    silent.unwrap_or(RestoreDecision::Restore)
 }
 
 #[cfg(test)]
@@ -94,12 +94,12 @@ mod tests {
     fn a_node_restores_only_if_all_others_say_that_they_have_no_cluster() {
         let (empty, silent, member) = (Ok(None), Err("down".to_owned()), Ok(Some([1; 16])));
         for (n2, n3, expected) in [
-            (&empty, &empty, Verdict::Restore),
-            (&empty, &silent, Verdict::Wait("n3", "down")),
-            (&member, &empty, Verdict::Join("n2")),
-            (&silent, &member, Verdict::Join("n3")),
+            (&empty, &empty, RestoreDecision::Restore),
+            (&empty, &silent, RestoreDecision::Wait("n3", "down")),
+            (&member, &empty, RestoreDecision::Join("n2")),
+            (&silent, &member, RestoreDecision::Join("n3")),
         ] {
-            let answers = [("n2", n2), ("n3", n3)].map(|(name, cluster)| Answer {
+            let answers = [("n2", n2), ("n3", n3)].map(|(name, cluster)| PeerStatus {
                 name: name.into(),
                 cluster: cluster.clone(),
             });

@@ -68,8 +68,8 @@ pub(super) struct Request {
     pub(super) is_forced: bool,
 }
 
-/// The number of the request, if it was refused, and the outcome.
-type Answer = (Option<u64>, Result<Promotion, String>);
+/// The number of the request, if it was rejected, and the outcome.
+type PromotionResponse = (Option<u64>, Result<Promotion, String>);
 
 /// The files of a standby.
 #[derive(Clone)]
@@ -122,7 +122,7 @@ impl Control {
     /// Asks the running standby to take over, and waits for the outcome. Blocks.
     ///
     /// # Errors
-    /// It refuses, or does not run.
+    /// It rejects, or does not run.
     pub fn promote(&self, is_forced: bool) -> anyhow::Result<Promotion> {
         self.ensure_running()?;
         let number = Millis::from(SystemTime::now()).0;
@@ -130,7 +130,7 @@ impl Control {
         let mut idle = Duration::ZERO;
         loop {
             if let Some(outcome) = self.answer_to(number) {
-                return outcome.map_err(|refusal| anyhow!(refusal));
+                return outcome.map_err(|rejection| anyhow!(rejection));
             }
             if let Ok(request) = fs::File::options().write(true).open(self.dir.join(REQUEST)) {
                 request.set_modified(SystemTime::now())?;
@@ -152,8 +152,8 @@ impl Control {
 
     /// Returns the outcome for the request with this number, if there is one yet.
     fn answer_to(&self, number: u64) -> Option<Result<Promotion, String>> {
-        let (refused, outcome) = read::<Answer>(&self.data.join(ANSWER))?;
-        refused.is_none_or(|it| it == number).then_some(outcome)
+        let (rejected, outcome) = read::<PromotionResponse>(&self.data.join(ANSWER))?;
+        rejected.is_none_or(|it| it == number).then_some(outcome)
     }
 
     /// Creates the directory, and removes the files of an earlier process.
@@ -187,15 +187,15 @@ impl Control {
         }
     }
 
-    /// Refuses a request.
-    pub(super) fn refuse(&self, request: &Request, reason: String) -> Result<(), FileError> {
-        let answer: Answer = (Some(request.number), Err(reason));
+    /// Rejects a request.
+    pub(super) fn reject(&self, request: &Request, reason: String) -> Result<(), FileError> {
+        let answer: PromotionResponse = (Some(request.number), Err(reason));
         write(self.data.join(ANSWER), &answer)
     }
 
     /// Answers all requests with the outcome of the promotion. After a success, removes what is left of the standby.
     pub(super) fn end(&self, outcome: Result<Promotion, String>) -> Result<(), FileError> {
-        let answer: Answer = (None, outcome);
+        let answer: PromotionResponse = (None, outcome);
         write(self.data.join(ANSWER), &answer)?;
         match answer.1 {
             Ok(_) => data_dir::remove(&self.dir),
@@ -243,11 +243,11 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_answers_one_request_and_the_end_of_a_promotion_all() {
+    fn a_rejection_answers_one_request_and_the_end_of_a_promotion_all() {
         let (_data, control) = begun();
         let answers = || [7, 8].map(|number| control.answer_to(number));
         assert_eq!(answers(), [None, None]);
-        control.refuse(&FORCED, "not sealed".to_owned()).unwrap();
+        control.reject(&FORCED, "not sealed".to_owned()).unwrap();
         assert_eq!(answers(), [Some(Err("not sealed".to_owned())), None]);
 
         let promotion = Promotion {

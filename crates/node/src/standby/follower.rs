@@ -390,7 +390,7 @@ impl Following {
     }
 }
 
-/// Returns the lowest seal, if all refuse changes and none is another than [`Seal::Superseded`] or that one.
+/// Returns the lowest seal, if all reject changes and none is another than [`Seal::Superseded`] or that one.
 fn common_seal(seals: impl Iterator<Item = Seal>) -> Option<Seal> {
     let mut seals = BTreeSet::from_iter(seals).into_iter();
     let lowest = seals.next().filter(|it| *it > Seal::Draining)?;
@@ -404,7 +404,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_are_sealed_only_if_all_refuse_changes_because_of_one_seal() {
+    fn partitions_are_sealed_only_if_all_reject_changes_because_of_one_seal() {
         use Seal::{Draining, Open, Sealed, Superseded};
         for (seals, expected) in [
             (&[][..], None),

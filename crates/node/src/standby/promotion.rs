@@ -106,7 +106,7 @@ fn check_caught_up(
     Ok(is_sealed)
 }
 
-/// Refuses to take over after the cluster `other` has done so, unless forced. Returns the warning for that case.
+/// Rejects to take over after the cluster `other` has done so, unless forced. Returns the warning for that case.
 fn check_second_takeover(other: &str, is_forced: bool) -> anyhow::Result<String> {
     ensure!(
         is_forced,
@@ -246,12 +246,12 @@ mod tests {
 
     #[test]
     fn a_second_takeover_has_to_be_forced() {
-        let refusal = check_second_takeover("c0ffee", false)
+        let rejection = check_second_takeover("c0ffee", false)
             .unwrap_err()
             .to_string();
         assert!(
-            refusal.contains("c0ffee") && refusal.contains("--force"),
-            "{refusal}"
+            rejection.contains("c0ffee") && rejection.contains("--force"),
+            "{rejection}"
         );
         let warning = check_second_takeover("c0ffee", true).unwrap();
         assert!(

@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow};
 use futures::future::join_all;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::meta;
-use longhaul_peer::{Class, Links, OpenError, Refusal};
+use longhaul_peer::{Class, Links, OpenError, Rejection};
 use longhaul_types::{NodeId, Release};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -78,7 +78,7 @@ pub(crate) async fn unless_older<T>(
     tokio::select! {
         biased;
         done = step => Ok(done),
-        node = links.older_member() => Err(anyhow!(Refusal::Older(node))),
+        node = links.older_member() => Err(anyhow!(Rejection::Older(node))),
     }
 }
 
@@ -118,7 +118,7 @@ fn count_members(catalog: &Catalog) -> usize {
 async fn probe(links: &dyn Links, node: NodeId) -> Probe {
     match timeout(ANSWER_TIMEOUT, links.open(node, Class::Raft)).await {
         Ok(Ok(_)) => Probe::Compatible,
-        Ok(Err(OpenError::Refused { refusal, .. })) if refusal.is_about_versions() => {
+        Ok(Err(OpenError::Rejected { rejection, .. })) if rejection.is_about_versions() => {
             Probe::Rejected
         }
         Ok(Err(_)) | Err(_) => Probe::Unreachable,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::{Patience, Source, StuckWork, UnreadSource};
+use longhaul_dispatch::{Source, StuckWork, Thresholds, UnreadSource};
 use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
 use longhaul_engine::{InstanceKey, InstanceView, TableFault, Tables};
 use longhaul_types::{HubId, Timestamp};
@@ -27,7 +27,7 @@ pub(super) struct AttentionScan {
     elected_at: Timestamp,
     stuck: StuckWork,
     unaccepted: UnacceptedEntities,
-    patience: Patience,
+    patience: Thresholds,
     now: Timestamp,
     hub: Option<HubId>,
     selector: Selector,
@@ -52,7 +52,7 @@ impl AttentionScan {
         leader: &Leader,
         stuck: StuckWork,
         unaccepted: UnacceptedEntities,
-        patience: Patience,
+        patience: Thresholds,
         now: Timestamp,
         hub: Option<HubId>,
         selector: &Selector,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
-use longhaul_dispatch::Patience;
+use longhaul_dispatch::Thresholds;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_engine::history::progress::{Progress, shows_setback};
 use longhaul_engine::history::retries::RUNS_MAX;
@@ -79,7 +79,7 @@ impl Symptoms {
         &mut self,
         tables: &mut dyn Tables,
         keys: &[InstanceKey],
-        patience: Patience,
+        patience: Thresholds,
     ) -> Result<Vec<InstanceKey>, TableFault> {
         let added = Vec::from_iter(keys.iter().filter(|it| !self.knows(it)).cloned());
         let bytes_max = self.bytes_max.take();
@@ -148,7 +148,7 @@ impl Symptoms {
     pub(super) fn examine_page(
         &mut self,
         tables: &mut dyn Tables,
-        patience: Patience,
+        patience: Thresholds,
     ) -> Result<bool, TableFault> {
         let (mut bytes, budget) = (0, ReadBudget::begin(tables));
         if self.next_marked().is_none() {
@@ -180,7 +180,7 @@ impl Symptoms {
         &mut self,
         tables: &mut dyn Tables,
         key: &InstanceKey,
-        patience: Patience,
+        patience: Thresholds,
     ) -> Result<usize, TableFault> {
         let Some(instance) = tables.instance(key)?.filter(|it| !is_suspended(it)) else {
             return Ok(0);

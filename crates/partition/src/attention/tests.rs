@@ -8,7 +8,7 @@ use longhaul_dispatch::{Capabilities, Filters, NameFilter, StreamSpec};
 use longhaul_engine::attention::Reason;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
-use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
+use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
 use longhaul_limiter::{Change, Definition, Pause};
 
 use super::*;
@@ -21,7 +21,7 @@ async fn start_unaccepted(node: &Node, numbers: Range<u64>) {
         node.create(&format!("order-{number}")).await;
     }
     // tidy: the clock is paused
-    tokio::time::sleep(Patience::default().waiting + Duration::from_secs(1)).await;
+    tokio::time::sleep(Thresholds::default().waiting + Duration::from_secs(1)).await;
 }
 
 /// Returns the number of instances that need attention, and whether it is partial.
@@ -104,7 +104,7 @@ async fn no_instance_is_passed_over_while_task_queues_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_search_for_the_flags_before_the_election_is_refused_unless_it_is_a_recheck() {
+async fn a_search_for_the_flags_before_the_election_is_rejected_unless_it_is_a_recheck() {
     let node = Node::start(Config::default()).await;
     let earlier = |is_recheck| Selector {
         as_of: Some(Timestamp::EPOCH),
@@ -248,9 +248,9 @@ async fn start_callers(node: &Node, count: usize) {
             input: None,
             scheduled: None,
         });
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: vec![Decided { id: 1, action }],
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let completed = node
             .partition()

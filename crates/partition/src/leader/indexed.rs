@@ -39,7 +39,7 @@ pub(crate) struct WaitingLimits {
 }
 
 impl WaitingLimits {
-    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with setbacks and held items each at
+    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with failed deliveries and held items each at
     /// most as much. The rest is for that which cannot leave memory: classes, leases and places.
     pub(crate) fn new(bytes: usize, config: &Config) -> Self {
         Self {

@@ -22,7 +22,7 @@ impl Leader {
     pub(crate) fn count_memory(&mut self) {
         let bytes = self.memory_bytes();
         let pinned = memory::lease_bytes(&self.dispatcher)
-            + memory::place_bytes(&self.dispatcher)
+            + memory::instance_slot_bytes(&self.dispatcher)
             + memory::hold_bytes(&self.dispatcher);
         let written = self.indexed.written_bytes.max(pinned).min(bytes);
         self.unwritten_bytes = (bytes - written) as u64;

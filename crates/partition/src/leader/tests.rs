@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use longhaul_dispatch::{RedeliveryPolicy, Tenure, Tokens, report};
+use longhaul_dispatch::{LeaderTerm, RedeliveryPolicy, Tokens, report};
 use longhaul_engine::command::{CreateInstance, ReusePolicy, Undo};
 use longhaul_engine::history::event;
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Status, apply};
 use longhaul_storage::{MemStore, PartitionTables, Store};
 use longhaul_types::{ExecutionId, FeatureLevel, InstanceId, PartitionCount};
@@ -32,10 +32,10 @@ fn do_it(tables: &mut PartitionTables, command: Command) {
 /// Returns the completion of the next turn, of which the worker consumes `taken` events.
 fn answered(tables: &mut PartitionTables, taken: u32, actions: Vec<Decided>) -> Command {
     let turn = dispatch::take_turn(tables, &key(), NOW, false).expect("memory does not fail");
-    let answer = Answer {
+    let answer = TurnResponse {
         actions,
         events_processed: Some(taken),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let context = turn.expect("a turn is ready").context;
     let turn = decide(&context, answer, NOW, &mut || {
@@ -129,11 +129,15 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
 }
 
 fn new_leader(tables: &mut PartitionTables, now: Now) -> Leader {
-    let tenure = Tenure {
+    let leader_term = LeaderTerm {
         began_at: now.at,
-        ..Tenure::of_whole(1)
+        ..LeaderTerm::of_whole(1)
     };
-    let dispatcher = Dispatcher::new(tenure, Tokens::new(&[1; 32]), RedeliveryPolicy::default());
+    let dispatcher = Dispatcher::new(
+        leader_term,
+        Tokens::new(&[1; 32]),
+        RedeliveryPolicy::default(),
+    );
     let leader = Leader::new(
         1,
         dispatcher,

@@ -82,7 +82,7 @@ fn reply_numbers(reply: &Reply) -> [u64; 3] {
         Reply::Stale => [5, 0, 0],
         Reply::NotEnded(status) => [6, *status as u64, 0],
         Reply::NotFailed(status) => [7, *status as u64, 0],
-        Reply::Refused => [8, 0, 0],
+        Reply::Rejected => [8, 0, 0],
         Reply::Purged { count, live } => [9, u64::from(*count), u64::from(*live)],
         Reply::Received { through } => [10, *through, 0],
         Reply::Moved => [11, 0, 0],

@@ -29,7 +29,7 @@ async fn claim(node: &Node, stream: &mut WorkerStream) -> LeaseId {
     opened.expect("ours")
 }
 
-fn schedules_an_activity() -> Answer {
+fn schedules_an_activity() -> TurnResponse {
     let action = Action::ScheduleTask {
         name: "X".to_owned(),
         version: None,
@@ -37,9 +37,9 @@ fn schedules_an_activity() -> Answer {
         tags: Default::default(),
         trace: None,
     };
-    Answer {
+    TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     }
 }
 
@@ -113,7 +113,7 @@ async fn an_answer_that_was_never_sent_does_not_hold_the_turn() {
     let id = claim(&node, &mut first).await;
     drop(partition.turn_lease(id).expect("leased"));
     let lease = partition.turn_lease(id).expect("still leased");
-    drop(partition.complete_turn(lease, Answer::default()));
+    drop(partition.complete_turn(lease, TurnResponse::default()));
     drop(first);
     let mut second = node.stream(1);
     claim(&node, &mut second).await;
@@ -134,7 +134,7 @@ async fn a_turn_whose_caller_gave_up_is_over_once_it_is_committed() {
     node.stall(false);
     claim(&node, &mut stream).await;
     assert!(partition.turn_lease(id).is_none());
-    let answer = longhaul_dispatch::TokenlessAnswer {
+    let answer = longhaul_dispatch::TokenlessResponse {
         digest: 0,
         is_repeated: false,
     };
@@ -256,19 +256,19 @@ fn signalled(id: &str, request_id: &str, due: Option<Timestamp>) -> Command {
     }
 }
 
-fn sends_an_event(target: &str) -> Answer {
+fn sends_an_event(target: &str) -> TurnResponse {
     let action = Action::SendEvent {
         instance: target.to_owned(),
         name: "Paid".to_owned(),
         data: None,
     };
-    Answer {
+    TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     }
 }
 
-/// Returns how many commands were accepted. All others must have been refused because the instance is full.
+/// Returns how many commands were accepted. All others must have been rejected because the instance is full.
 fn taken(replies: Vec<Result<Reply, ProposeError>>, max: usize) -> usize {
     let taken = |reply| match reply {
         Ok(reply) => {
@@ -334,7 +334,9 @@ async fn a_full_instance_takes_more_once_a_worker_took_some() {
     let id = claim(&node, &mut stream).await;
     assert_eq!(full().await, 0, "they are leased, but still pending");
     let lease = partition.turn_lease(id).expect("leased");
-    let completed = partition.complete_turn(lease, Answer::default()).await;
+    let completed = partition
+        .complete_turn(lease, TurnResponse::default())
+        .await;
     completed.expect("committed");
     assert_eq!(full().await, 3);
 }
@@ -400,12 +402,12 @@ async fn a_replica_that_is_about_to_lead_takes_no_completion_for_stale() {
     node.create("a").await;
     // Its group has elected it, and it has not begun its leadership yet.
     let leader = partition.shared.core.lock().leader.take();
-    let refused = partition.refuse_stale(HUB, WorkKind::Activity).await;
-    assert!(matches!(refused, Err(ProposeError::NotApplied(_))));
+    let rejected = partition.reject_stale(HUB, WorkKind::Activity).await;
+    assert!(matches!(rejected, Err(ProposeError::NotApplied(_))));
 
     partition.shared.core.lock().leader = leader;
-    let refused = partition.refuse_stale(HUB, WorkKind::Activity).await;
-    refused.expect("this replica leads");
+    let rejected = partition.reject_stale(HUB, WorkKind::Activity).await;
+    rejected.expect("this replica leads");
 }
 
 #[tokio::test(start_paused = true)]
@@ -418,9 +420,9 @@ async fn late_timers_and_late_answers_are_counted() {
     let lease = partition.turn_lease(id).expect("leased");
     let fire_at = partition.shared.clock.now() + Duration::from_secs(5);
     let action = Action::CreateTimer { fire_at };
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let completed = partition.complete_turn(lease, answer).await;
     completed.expect("committed");
@@ -428,8 +430,8 @@ async fn late_timers_and_late_answers_are_counted() {
     // A timer is counted after the task that fires it has received the reply.
     // tidy: the clock is paused.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    let refused = partition.refuse_stale(HUB, WorkKind::Orchestration).await;
-    refused.expect("this replica leads");
+    let rejected = partition.reject_stale(HUB, WorkKind::Orchestration).await;
+    rejected.expect("this replica leads");
     let stats = partition.take_stats().expect("it leads");
     let hub = &stats.hubs[&HUB];
     assert_eq!(hub.timers.count(), 1);

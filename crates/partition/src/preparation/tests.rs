@@ -6,7 +6,7 @@ use futures::{FutureExt, StreamExt};
 use longhaul_dispatch::{Capabilities, StreamSpec, WorkerStream, report};
 use longhaul_engine::seal::Seal;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_engine::{Status, apply};
 use longhaul_storage::{MemStore, Store};
 use longhaul_types::PartitionCount;
@@ -114,8 +114,8 @@ async fn nothing_is_served_before_the_raise_is_committed() {
     let mut stream = stream(member);
     let claimed = tokio::time::timeout(Duration::from_millis(200), stream.next()).await;
     assert!(claimed.is_err() && !partition.serves() && !member.leads());
-    let refused = partition.propose(creation("new")).await;
-    assert!(matches!(refused, Err(ProposeError::NotLeader { .. })));
+    let rejected = partition.propose(creation("new")).await;
+    assert!(matches!(rejected, Err(ProposeError::NotLeader { .. })));
     assert_eq!(state(member).level, FeatureLevel::V0_4);
 
     member.stalled.send_replace(false);
@@ -158,9 +158,9 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
             result: None,
             failure: None,
         };
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: vec![Decided { id: 1, action }],
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let completed = partition.complete_turn(lease, answer).await;
         completed.expect("committed");

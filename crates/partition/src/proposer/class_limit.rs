@@ -1,11 +1,11 @@
-//! Refuses the completions that could add classes of waiting work, while these exceed their memory by half.
+//! Rejects the completions that could add classes of waiting work, while these exceed their memory by half.
 //!
-//! Classes stay in memory, and [refusing new instances](super::waiting_limit) does not keep existing ones from adding more. A refusal must
+//! Classes stay in memory, and [rejecting new instances](super::waiting_limit) does not keep existing ones from adding more. A rejection must
 //! not hold up the work whose end would make room. So it depends on the kind of work that a task hub has too many classes of:
 //!
-//! | too many classes of | refuses | room comes from |
+//! | too many classes of | rejects | room comes from |
 //! |---|---|---|
-//! | activities | turns that schedule one | their results, which are never refused |
+//! | activities | turns that schedule one | their results, which are never rejected |
 //! | turns and batches | completions that may create more of them than they end | all other completions |
 
 use longhaul_dispatch::Item;
@@ -57,7 +57,7 @@ pub(super) fn admit(
     if (adds_activities && classes.of_activities > RESERVED_CLASSES)
         || (adds_other_work && classes.of_other_work > RESERVED_CLASSES)
     {
-        return Err(FullBudget::Classes(budget.bytes_max()).refuse());
+        return Err(FullBudget::Classes(budget.bytes_max()).reject());
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ const REST: usize = 200;
 /// Size of the commands that a partition may always have, however full the others are, in bytes.
 const RESERVED_BYTES: usize = 16 << 10;
 
-const REFUSED: &str = "longhaul_commands_refused_total";
+const REJECTED: &str = "longhaul_commands_refused_total";
 
 /// Commands waiting for an entry.
 pub(crate) struct Queue {
@@ -29,7 +29,7 @@ pub(crate) struct Queue {
     bytes_max: usize,
     pub(super) grown: Notify,
     closed: AtomicBool,
-    refused: metrics::Counter,
+    rejected: metrics::Counter,
 }
 
 struct Waiting {
@@ -51,11 +51,11 @@ impl Queue {
             bytes_max,
             grown: Notify::new(),
             closed: AtomicBool::new(false),
-            refused: metrics::counter!(REFUSED),
+            rejected: metrics::counter!(REJECTED),
         }
     }
 
-    /// Queues a command. If too much is waiting already, refuses it if it is a start, an event or a signal.
+    /// Queues a command. If too much is waiting already, rejects it if it is a start, an event or a signal.
     pub(crate) fn push(
         &self,
         command: Command,
@@ -69,13 +69,13 @@ impl Queue {
         let has_memory = fits(&waiting.memory, bytes);
         let is_long = waiting.bytes + bytes > self.bytes_max && waiting.bytes > 0;
         if (is_long || !has_memory) && starts_work(&command) {
-            self.refused.increment(1);
+            self.rejected.increment(1);
             return Err(ProposeError::Overloaded);
         }
         // Not `Overloaded`, after which gRPC libraries repeat a call. An event has no id, so its repetition could be taken for
         // an equal event that was accepted: see [`crate::calls`].
         if !has_memory && is_event(&command) {
-            return Err(FullBudget::Commands(waiting.memory.budget().bytes_max()).refuse());
+            return Err(FullBudget::Commands(waiting.memory.budget().bytes_max()).reject());
         }
         waiting.bytes += bytes;
         waiting.memory.add(bytes);
@@ -119,13 +119,13 @@ impl Queue {
         self.waiting.lock().memory.release(bytes);
     }
 
-    /// Refuses all further commands, and those that are waiting.
+    /// Rejects all further commands, and those that are waiting.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        let mut refused = Vec::new();
-        self.release(self.take(usize::MAX, usize::MAX, &mut refused));
-        for (_, caller) in refused {
-            refuse(
+        let mut rejected = Vec::new();
+        self.release(self.take(usize::MAX, usize::MAX, &mut rejected));
+        for (_, caller) in rejected {
+            reject(
                 caller,
                 ProposeError::NotApplied("the partition is stopping"),
             );
@@ -244,7 +244,7 @@ fn creation_weight(creation: &Creation) -> usize {
     creation.input.as_ref().map_or(0, Bytes::len) + tags
 }
 
-pub(super) fn refuse(caller: Option<Caller>, error: ProposeError) {
+pub(super) fn reject(caller: Option<Caller>, error: ProposeError) {
     if let Some(caller) = caller {
         // The caller may have gone.
         drop(caller.send(Err(error)));

@@ -1,4 +1,4 @@
-//! Refuses new instances and entities while waiting work uses up its memory.
+//! Rejects new instances and entities while waiting work uses up its memory.
 //!
 //! Calls for those that exist are accepted. They may let work end, or repeat a call that has taken effect. So are those of a
 //! task hub in which little waits, such as the one of the batch jobs with which an operator drains the node.
@@ -43,12 +43,12 @@ pub(super) fn admit<'a>(
     let places = memory::places_in(&leader.dispatcher, key.hub);
     let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + places + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
-        let full = if 2 * memory::place_bytes(&leader.dispatcher) > leader.memory_bytes() {
+        let full = if 2 * memory::instance_slot_bytes(&leader.dispatcher) > leader.memory_bytes() {
             FullBudget::Places(budget.bytes_max())
         } else {
             FullBudget::Waiting(budget.bytes_max())
         };
-        return Err(full.refuse());
+        return Err(full.reject());
     }
     Ok(())
 }

@@ -82,14 +82,14 @@ impl Partition {
     ///
     /// # Errors
     /// [`ReadError::NotLeader`].
-    pub fn lend_place(&self, key: &InstanceKey) -> Result<(), ReadError> {
+    pub fn lend_slot(&self, key: &InstanceKey) -> Result<(), ReadError> {
         let now = self.shared.now();
         let lent = self.shared.with_leader(|leader, tables, notifications| {
             leader.dispatcher.time_is(now.at);
             // It may wait only on disk.
             leader.offer_stored(tables, Item::Turn(key.clone()), now)?;
             leader.sort(tables, notifications)?;
-            leader.dispatcher.lend_place(key);
+            leader.dispatcher.lend_slot(key);
             Ok(())
         });
         lent.ok_or_else(|| self.not_leading())

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use longhaul_dispatch::instant;
-use longhaul_limiter::{Answer, Limiter, QueueName, Report, SessionId, Status};
+use longhaul_limiter::{Limiter, QueueName, Report, ReportResponse, SessionId, Status};
 use longhaul_types::{HashRange, HubId};
 use tokio::sync::oneshot;
 
@@ -87,7 +87,11 @@ impl Partition {
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn report_usage(&self, hub: HubId, report: Report) -> Result<Answer, ReadError> {
+    pub async fn report_usage(
+        &self,
+        hub: HubId,
+        report: Report,
+    ) -> Result<ReportResponse, ReadError> {
         if report.sequence == 0 && report.limiter != 0 {
             self.barrier().await?;
         }
@@ -95,7 +99,7 @@ impl Partition {
             if !leader.limiters.0.contains_key(&hub) {
                 let Some(queues) = leader.definitions.get(&hub).filter(|it| it.needs_limiter())
                 else {
-                    return Ok(Answer::Reopen { limiter: 0 });
+                    return Ok(ReportResponse::Reopen { limiter: 0 });
                 };
                 let limiter = Limiter::new(
                     fresh_number(&*self.shared.randomness).max(1),

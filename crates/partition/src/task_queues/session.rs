@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_dispatch::{HubGate, Pager, instant};
-use longhaul_limiter::{Answer, Report, SessionId, Vacancy};
+use longhaul_limiter::{Report, ReportResponse, SessionId, Vacancy};
 use longhaul_types::HubId;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -99,12 +99,12 @@ impl SessionJob {
             );
             let (grants, is_contended, vacancies) =
                 match timeout(REPORT_TIMEOUT, transport.report(self.hub, report)).await {
-                    Ok(Some(Answer::Permits {
+                    Ok(Some(ReportResponse::Permits {
                         grants,
                         is_contended,
                         vacancies,
                     })) => (grants, is_contended, vacancies),
-                    Ok(Some(Answer::Reopen { limiter })) => return limiter,
+                    Ok(Some(ReportResponse::Reopen { limiter })) => return limiter,
                     // Asking for the id is cheap, unlike opening a session, while the limiter cannot be reached.
                     Ok(None) | Err(_) => return 0,
                 };

@@ -18,7 +18,7 @@ use crate::partitions::{Partitions, WeakPartitions};
 /// Maximum number of timers that one step fires.
 const FIRED_MAX: usize = 1_000;
 
-/// Pause after a partition has refused to fire timers.
+/// Pause after a partition has rejected to fire timers.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// If surveys take longer than this, the driver pauses for as long, so that other tasks get the partitions' locks.
@@ -43,11 +43,11 @@ pub(crate) async fn run(skipping: Arc<TimeSkipping>, partitions: WeakPartitions)
             None => Vec::new(),
         };
         let took = began.elapsed();
-        let mut is_refused = false;
+        let mut is_rejected = false;
         for outcome in outcomes {
-            is_refused |= !matches!(outcome.await, Ok(Ok(_)));
+            is_rejected |= !matches!(outcome.await, Ok(Ok(_)));
         }
-        if is_refused {
+        if is_rejected {
             sleep(RETRY_DELAY).await;
         } else if took > SLOW_SURVEYS {
             sleep(took).await;
@@ -150,7 +150,7 @@ fn fire(partitions: &[Partition], timers: &[DueTimer]) -> Outcome {
         timer_ids: timers.iter().map(|it| it.timer_id).collect(),
     };
     let (caller, outcome) = oneshot::channel();
-    // If the queue refuses the command, it drops the caller.
+    // If the queue rejects the command, it drops the caller.
     let queue = &partitions[first.partition].shared.queue;
     drop(queue.push(command, Some(caller)));
     outcome

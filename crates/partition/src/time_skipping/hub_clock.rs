@@ -177,7 +177,7 @@ impl HubClock {
             return false;
         }
         if survey.obstacle == Some(Obstacle::WorkerClock) {
-            self.refuse(notices);
+            self.reject(notices);
             return false;
         }
         if !survey.is_complete {
@@ -225,7 +225,7 @@ impl HubClock {
         is_wanted.then_some(timer)
     }
 
-    fn refuse(&mut self, notices: &mut Vec<Notice>) {
+    fn reject(&mut self, notices: &mut Vec<Notice>) {
         let advances = std::mem::take(&mut self.advances).into_keys();
         notices.extend(advances.map(|it| Notice::Advanced(it, Err(AdvanceError::WorkerClock))));
         if !self.waits.is_empty() && !std::mem::replace(&mut self.has_reported_worker_clock, true) {

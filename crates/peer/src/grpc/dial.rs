@@ -18,7 +18,7 @@ use tonic::{
 use super::{GrpcConfig, Guard, Shared, Socket, frames};
 use crate::{
     backoff::Backoff,
-    handshake::{Refusal, common_version, hello, introduced},
+    handshake::{Rejection, common_version, hello, introduced},
     link::{Class, FRAME_BYTES_MAX, FRAMES_WAITING, Link, LinkSender, OpenError},
     meters,
     sockets::Io,
@@ -40,7 +40,7 @@ struct Attempts {
 enum Failure {
     Unreachable(String),
     Absent(String),
-    Refused(Refusal),
+    Rejected(Rejection),
 }
 
 impl From<io::Error> for Failure {
@@ -58,16 +58,18 @@ impl From<tonic::transport::Error> for Failure {
     }
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
+impl From<Rejection> for Failure {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejected(rejection)
     }
 }
 
 impl From<Status> for Failure {
     fn from(status: Status) -> Self {
         match status.code() {
-            Code::FailedPrecondition => Self::Refused(Refusal::Theirs(status.message().to_owned())),
+            Code::FailedPrecondition => {
+                Self::Rejected(Rejection::Theirs(status.message().to_owned()))
+            }
             _ => Self::Unreachable(status.message().to_owned()),
         }
     }
@@ -96,10 +98,10 @@ pub(super) async fn open(shared: Arc<Shared>, to: NodeId, class: Class) -> Resul
         Ok(Err(failure)) => failure,
         Err(_) => Failure::Unreachable("no answer in time".to_owned()),
     };
-    if let Failure::Refused(refusal) = &failure
-        && shared.warnings.is_due(format!("{to} {refusal}"))
+    if let Failure::Rejected(rejection) = &failure
+        && shared.warnings.is_due(format!("{to} {rejection}"))
     {
-        tracing::warn!(node = %to, %class, %refusal, "a link with a node was refused; the next attempt waits");
+        tracing::warn!(node = %to, %class, %rejection, "a link with a node was refused; the next attempt waits");
     }
     Err(slot.failed(to, class, failure))
 }
@@ -127,7 +129,7 @@ async fn attempt(
 
     let them = introduced(messages.message().await?, &shared.identity)?;
     if them.node != to {
-        return Err(Failure::Refused(Refusal::Node {
+        return Err(Failure::Rejected(Rejection::Node {
             theirs: them.node,
             expected: to,
         }));
@@ -251,10 +253,10 @@ impl Slot {
                 let wait = attempts.backoff.failed();
                 (wait, OpenError::Absent { to, reason })
             }
-            Failure::Refused(refusal) => {
-                meters::refused(&refusal);
-                let wait = attempts.backoff.refused();
-                (wait, OpenError::Refused { to, refusal })
+            Failure::Rejected(rejection) => {
+                meters::rejected(&rejection);
+                let wait = attempts.backoff.rejected();
+                (wait, OpenError::Rejected { to, rejection })
             }
         };
         attempts.next = Some(Instant::now() + wait);
@@ -268,7 +270,7 @@ struct OwnLink {
     opened: Instant,
 }
 
-impl frames::Fate for OwnLink {
+impl frames::LinkObserver for OwnLink {
     fn worked(&self) {
         self.slot.0.lock().backoff.succeeded();
     }

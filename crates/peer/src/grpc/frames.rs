@@ -32,7 +32,7 @@ pub(super) fn outgoing(
 }
 
 /// Observes the life of a link.
-pub(super) trait Fate: Send + 'static {
+pub(super) trait LinkObserver: Send + 'static {
     /// The first frame has arrived.
     fn worked(&self) {}
     /// The link has failed, or ended before any frame arrived.
@@ -40,14 +40,14 @@ pub(super) trait Fate: Send + 'static {
 }
 
 /// Ignores the life of a link.
-impl Fate for () {}
+impl LinkObserver for () {}
 
 struct Receiving {
     messages: Streaming<proto::Frame>,
     /// Cancelled when this node ends the link.
     ended: CancellationToken,
     received: Traffic,
-    fate: Box<dyn Fate>,
+    fate: Box<dyn LinkObserver>,
     /// Whether a frame has arrived.
     used: bool,
     over: bool,
@@ -59,7 +59,7 @@ pub(super) fn incoming(
     messages: Streaming<proto::Frame>,
     ended: CancellationToken,
     meters: &ClassMeters,
-    fate: impl Fate,
+    fate: impl LinkObserver,
 ) -> LinkReceiver {
     let receiving = Receiving {
         messages,

@@ -35,7 +35,7 @@ use self::serve::{Caller, PortServices};
 use crate::{
     addresses::Addresses,
     backoff::BackoffConfig,
-    handshake::{Acquaintances, Refusal},
+    handshake::{Acquaintances, Rejection},
     identity::{Identity, Versions},
     link::{Class, Incoming, LINKS_WAITING, Link, Links, OpenError},
     meters::ClassMeters,
@@ -261,10 +261,10 @@ impl Guard {
     }
 
     /// Returns an error if frames may not go to or come from an address.
-    fn admit(&self, address: SocketAddr) -> Result<(), Refusal> {
+    fn admit(&self, address: SocketAddr) -> Result<(), Rejection> {
         match self {
             Self::PlainText { anywhere: false } if !address.ip().is_loopback() => {
-                Err(Refusal::PlainText(address))
+                Err(Rejection::PlainText(address))
             }
             Self::PlainText { .. } | Self::Tls(_) => Ok(()),
         }

@@ -9,7 +9,7 @@ use tokio::{task::JoinSet, time};
 use tonic::{service::Routes, transport::Channel};
 
 use super::{
-    Dial, GrpcConfig, Guard, Listen, Refusal, Security, StartError, dial,
+    Dial, GrpcConfig, Guard, Listen, Rejection, Security, StartError, dial,
     serve::{self, PortServices},
 };
 
@@ -53,7 +53,7 @@ pub enum CallError {
     Transport(#[from] tonic::transport::Error),
     /// The address must not be called.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] Rejection),
     /// The node did not respond within the handshake timeout.
     #[error("no answer in time")]
     Late,

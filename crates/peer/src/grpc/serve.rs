@@ -117,10 +117,10 @@ pub(super) async fn serve(services: PortServices, listen: &mut dyn Listen) {
 /// Serves one connection until it ends.
 async fn connection(services: PortServices, socket: Socket, warnings: RecentWarnings) {
     let peer = socket.peer;
-    if let Err(refusal) = services.guard.admit(peer) {
-        meters::refused(&refusal);
+    if let Err(rejection) = services.guard.admit(peer) {
+        meters::rejected(&rejection);
         if warnings.is_due(peer.ip().to_string()) {
-            tracing::warn!(%peer, %refusal, "a node's connection was refused");
+            tracing::warn!(%peer, %rejection, "a node's connection was refused");
         }
         return;
     }

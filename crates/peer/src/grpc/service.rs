@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{Guard, Shared, frames, serve::Caller};
 use crate::{
-    handshake::{Refusal, common_version, hello, introduced},
+    handshake::{Rejection, common_version, hello, introduced},
     identity::Identity,
     link::{Class, FRAMES_WAITING, Link, LinkSender},
     meters,
@@ -37,12 +37,12 @@ impl PeerService {
         let first = first.map_err(|_| Status::deadline_exceeded("no hello in time"))??;
         let them = self
             .admit(first, &caller.unwrap_or_default())
-            .map_err(|refusal| {
-                if self.0.warnings.is_due(refusal.to_string()) {
-                    tracing::warn!(%class, %refusal, "refused a link from a node");
+            .map_err(|rejection| {
+                if self.0.warnings.is_due(rejection.to_string()) {
+                    tracing::warn!(%class, %rejection, "refused a link from a node");
                 }
-                meters::refused(&refusal);
-                Status::failed_precondition(refusal.to_string())
+                meters::rejected(&rejection);
+                Status::failed_precondition(rejection.to_string())
             })?;
 
         let acceptor = self.0.acceptors.lock().get(&class).cloned();
@@ -52,7 +52,7 @@ impl PeerService {
 
         let current = self.0.known.lock().meet(&them, &self.0.closing);
         let current =
-            current.map_err(|refusal| Status::failed_precondition(refusal.to_string()))?;
+            current.map_err(|rejection| Status::failed_precondition(rejection.to_string()))?;
         let (sender, waiting) = mpsc::channel(FRAMES_WAITING);
         let meters = self.0.meters(class);
         let hello = hello(&self.0.identity, them.node);
@@ -69,9 +69,9 @@ impl PeerService {
     }
 
     /// Returns the identity of the node that opens a stream, if it is allowed to.
-    fn admit(&self, first: Option<proto::Frame>, caller: &Caller) -> Result<Identity, Refusal> {
+    fn admit(&self, first: Option<proto::Frame>, caller: &Caller) -> Result<Identity, Rejection> {
         let introduced = introduced(first, &self.0.identity);
-        if let Err(Refusal::Older(node)) = introduced {
+        if let Err(Rejection::Older(node)) = introduced {
             self.check_certificate(caller, node)?;
             // Only the first one is reported.
             let _ = self.0.older_member.set(node);
@@ -82,11 +82,11 @@ impl PeerService {
         Ok(them)
     }
 
-    fn check_certificate(&self, caller: &Caller, node: NodeId) -> Result<(), Refusal> {
+    fn check_certificate(&self, caller: &Caller, node: NodeId) -> Result<(), Rejection> {
         let certificate = caller.certificate.as_ref();
         match &self.0.guard {
             Guard::Tls(tls) if !certificate.is_some_and(|it| tls.is_of(it, node)) => {
-                Err(Refusal::Certificate(node))
+                Err(Rejection::Certificate(node))
             }
             Guard::Tls(_) | Guard::PlainText { .. } => Ok(()),
         }

@@ -240,8 +240,8 @@ fn frame(n: usize) -> Bytes {
 /// Checks the behaviour that all implementations of [`Links`] share.
 async fn keeps_the_contract(first: &dyn Links, second: &dyn Links) {
     let (one, two) = (NodeId(1), NodeId(2));
-    let refused = first.open(two, Class::Raft).await;
-    refused.expect_err("the class is not accepted");
+    let rejected = first.open(two, Class::Raft).await;
+    rejected.expect_err("the class is not accepted");
 
     let mut incoming = second.accept(Class::Raft);
     let (mut link, mut end) = linked(first, two, &mut incoming).await;
@@ -340,15 +340,15 @@ async fn a_receiver_that_does_not_read_stops_the_sender() {
     sending.abort();
 }
 
-async fn refused(links: &GrpcLinks, to: u64) -> Refusal {
+async fn rejected(links: &GrpcLinks, to: u64) -> Rejection {
     match links.open(NodeId(to), Class::Raft).await {
-        Err(OpenError::Refused { refusal, .. }) => refusal,
+        Err(OpenError::Rejected { rejection, .. }) => rejection,
         other => panic!("{other:?}"),
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_of_other_clusters_are_refused_and_not_asked_again_soon() {
+async fn nodes_of_other_clusters_are_rejected_and_not_asked_again_soon() {
     let world = World::new();
     let stranger = Identity {
         cluster: ClusterId([4; 16]),
@@ -356,11 +356,11 @@ async fn nodes_of_other_clusters_are_refused_and_not_asked_again_soon() {
     };
     let (first, second) = (world.start(stranger), world.start(identity(2)));
     let mut incoming = second.accept(Class::Raft);
-    let expected = Refusal::Theirs(Refusal::Cluster.to_string());
-    assert_eq!(refused(&first, 2).await, expected);
+    let expected = Rejection::Theirs(Rejection::Cluster.to_string());
+    assert_eq!(rejected(&first, 2).await, expected);
     let begun = Instant::now();
     for _ in 0..4 {
-        assert_eq!(refused(&first, 2).await, expected);
+        assert_eq!(rejected(&first, 2).await, expected);
     }
     let longest = GrpcConfig::default().backoff.longest;
     assert!(begun.elapsed() >= 4 * longest / 2);
@@ -382,22 +382,25 @@ async fn a_member_that_is_older_than_the_previous_release_is_rejected_and_report
     let current = world.start(identity(2));
     let mut reported = current.older_member();
     assert_eq!((&mut reported).now_or_never(), None);
-    let expected = Refusal::Theirs(Refusal::Older(NodeId(1)).to_string());
-    assert_eq!(refused(&older, 2).await, expected);
+    let expected = Rejection::Theirs(Rejection::Older(NodeId(1)).to_string());
+    assert_eq!(rejected(&older, 2).await, expected);
     assert_eq!(reported.await, NodeId(1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_at_the_address_of_another_node_is_refused() {
+async fn a_node_at_the_address_of_another_node_is_rejected() {
     let world = World::new();
     let (first, second) = (world.start(identity(1)), world.start(identity(2)));
     let _incoming = second.accept(Class::Raft);
     world.book.set(NodeId(3), Some("node-2-2".to_owned()));
-    let meant = Refusal::Node {
+    let meant = Rejection::Node {
         theirs: NodeId(3),
         expected: NodeId(2),
     };
-    assert_eq!(refused(&first, 3).await, Refusal::Theirs(meant.to_string()));
+    assert_eq!(
+        rejected(&first, 3).await,
+        Rejection::Theirs(meant.to_string())
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -414,15 +417,15 @@ async fn of_two_processes_with_one_id_the_first_is_accepted() {
         },
         "a copy",
     );
-    let claimed = Refusal::Theirs(Refusal::Claimed(NodeId(1)).to_string());
-    assert_eq!(refused(&copy, 2).await, claimed);
+    let claimed = Rejection::Theirs(Rejection::Claimed(NodeId(1)).to_string());
+    assert_eq!(rejected(&copy, 2).await, claimed);
     link.sender.send(frame(1)).await.expect("up");
     assert_eq!(end.receiver.next().await, Ok(Some(frame(1))));
 
-    // The copy is refused as well when another node opens a link to it.
+    // The copy is rejected as well when another node opens a link to it.
     world.book.set(NodeId(1), Some("a copy".to_owned()));
     let _incoming = copy.accept(Class::Raft);
-    assert_eq!(refused(&second, 1).await, Refusal::Claimed(NodeId(1)));
+    assert_eq!(rejected(&second, 1).await, Rejection::Claimed(NodeId(1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -444,8 +447,8 @@ async fn a_restarted_node_takes_the_place_of_its_predecessor() {
         .expect_err("it is of an earlier process");
     link.sender.send(frame(1)).await.expect("up");
     assert_eq!(new_end.receiver.next().await, Ok(Some(frame(1))));
-    let superseded = Refusal::Theirs(Refusal::Superseded(NodeId(1)).to_string());
-    assert_eq!(refused(&first, 2).await, superseded);
+    let superseded = Rejection::Theirs(Rejection::Superseded(NodeId(1)).to_string());
+    assert_eq!(rejected(&first, 2).await, superseded);
 }
 
 #[tokio::test(start_paused = true)]
@@ -556,9 +559,9 @@ async fn plain_text_stays_on_this_machine() {
     };
     let (first, second) = (world.start(identity(1)), world.start(identity(2)));
     let _incoming = second.accept(Class::Raft);
-    assert_eq!(refused(&first, 2).await, Refusal::PlainText(far));
+    assert_eq!(rejected(&first, 2).await, Rejection::PlainText(far));
 
-    // A connection from another machine is refused, too.
+    // A connection from another machine is rejected, too.
     let mut socket = world
         .pipes
         .dial("node-2-2".to_owned())
@@ -647,7 +650,7 @@ mod properties {
         }
 
         #[test]
-        fn any_bytes_are_a_hello_or_refused(bytes in collection::vec(any::<u8>(), 0..200)) {
+        fn any_bytes_are_a_hello_or_rejected(bytes in collection::vec(any::<u8>(), 0..200)) {
             if let Ok(frame) = proto::Frame::decode(&*bytes) {
                 let _ = introduced(Some(frame), &identity(1));
             }

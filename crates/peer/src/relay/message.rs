@@ -36,7 +36,7 @@ pub(super) async fn request(link: &mut Link, request: Content) -> Result<proto::
     sent.map_err(|broken| broken.to_string())?;
     match next(&mut link.receiver).await {
         Ok(Some(Content::Accepted(accepted))) => Ok(accepted),
-        Ok(Some(Content::Refused(reason))) => Err(reason),
+        Ok(Some(Content::Rejected(reason))) => Err(reason),
         Ok(Some(_) | None) => Err(format!("node {} has not answered", link.peer)),
         Err(broken) => Err(broken.to_string()),
     }

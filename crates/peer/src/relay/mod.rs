@@ -50,7 +50,7 @@ const SEARCH_AFTER: Duration = Duration::from_millis(500);
 const SEARCH_BACKOFF: BackoffConfig = BackoffConfig {
     first: Duration::from_millis(250),
     longest: Duration::from_secs(4),
-    refused: Duration::from_secs(4),
+    rejected: Duration::from_secs(4),
 };
 
 /// Time limit for opening a link of class [`Class::Relay`] and getting the response to its request.
@@ -177,7 +177,7 @@ impl Shared {
             let link = tokio::select! {
                 biased;
                 opened = &mut direct => return match opened {
-                    Ok(_) | Err(OpenError::Refused { .. }) => opened,
+                    Ok(_) | Err(OpenError::Rejected { .. }) => opened,
                     Err(error) => relayed.await.ok_or(error),
                 },
                 link = &mut relayed => link,

@@ -33,8 +33,8 @@ struct Route {
     direct: usize,
     /// Since when there has been one without interruption.
     direct_since: Instant,
-    /// Whether the last direct attempt was refused. A relay must not get around the checks of the handshake.
-    is_refused: bool,
+    /// Whether the last direct attempt was rejected. A relay must not get around the checks of the handshake.
+    is_rejected: bool,
     /// The relay for new links. Each caller that waits for a link has a receiver.
     relay: watch::Sender<Option<NodeId>>,
     is_searching: bool,
@@ -115,8 +115,8 @@ impl Routes {
     /// Records the outcome of an attempt to open a direct link.
     pub(super) fn note_attempt(&self, to: NodeId, error: Option<&OpenError>) {
         self.with(to, |route| {
-            route.is_refused = matches!(error, Some(OpenError::Refused { .. }));
-            if route.is_refused {
+            route.is_rejected = matches!(error, Some(OpenError::Rejected { .. }));
+            if route.is_rejected {
                 route.forget_relay();
             }
         });
@@ -193,7 +193,7 @@ impl Table {
         self.routes.entry(node).or_insert_with(|| Route {
             direct: 0,
             direct_since: Instant::now(),
-            is_refused: false,
+            is_rejected: false,
             relay: watch::Sender::new(None),
             is_searching: false,
             relayed: Vec::new(),
@@ -210,7 +210,7 @@ impl Route {
 
     /// Returns whether a relay is missing. A node with a direct link of another class is not cut off, but starts or stops.
     fn needs_relay(&self) -> bool {
-        self.direct == 0 && !self.is_refused && self.relay.borrow().is_none()
+        self.direct == 0 && !self.is_rejected && self.relay.borrow().is_none()
     }
 
     fn forget_relay(&self) {

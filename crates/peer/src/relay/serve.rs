@@ -33,8 +33,8 @@ async fn serve(shared: Arc<Shared>, mut link: Link) {
         Content::PassOn(asked) => shared.pass_on(link, asked).await,
         Content::Arrive(asked) => shared.arrive(link, asked).await,
         Content::Resume(number) => shared.resume(link, number).await,
-        Content::Accepted(_) | Content::Refused(_) | Content::Payload(_) | Content::Moved(_) => {
-            refuse(&link.sender, "a link must begin with a request").await
+        Content::Accepted(_) | Content::Rejected(_) | Content::Payload(_) | Content::Moved(_) => {
+            reject(&link.sender, "a link must begin with a request").await
         }
     };
     if let Err(broken) = served {
@@ -45,7 +45,7 @@ async fn serve(shared: Arc<Shared>, mut link: Link) {
 impl Shared {
     async fn tell_reach(&self, link: Link, node: NodeId) -> Result<(), Broken> {
         if !self.routes.is_steady(node) {
-            return refuse(&link.sender, NO_LINK).await;
+            return reject(&link.sender, NO_LINK).await;
         }
         confirm(&link.sender, proto::Accepted::default()).await
     }
@@ -54,7 +54,7 @@ impl Shared {
     async fn pass_on(&self, near: Link, asked: proto::RelayedLink) -> Result<(), Broken> {
         let target = NodeId(asked.node);
         if !self.routes.is_direct(target) {
-            return refuse(&near.sender, NO_LINK).await;
+            return reject(&near.sender, NO_LINK).await;
         }
         let arrival = Content::Arrive(proto::RelayedLink {
             node: near.peer.0,
@@ -63,7 +63,7 @@ impl Shared {
         });
         let (far, mut accepted) = match self.request(target, arrival).await {
             Ok(opened) => opened,
-            Err(reason) => return refuse(&near.sender, &reason).await,
+            Err(reason) => return reject(&near.sender, &reason).await,
         };
         accepted.incarnation = far.incarnation;
         confirm(&near.sender, accepted).await?;
@@ -77,7 +77,7 @@ impl Shared {
         let class = Class::ALL.into_iter().find(|it| it.name() == asked.class);
         let acceptor = class.and_then(|class| self.acceptors.lock().get(&class).cloned());
         let Some(place) = acceptor.and_then(|it| it.try_reserve_owned().ok()) else {
-            return refuse(&leg.sender, "it does not accept links of this class now").await;
+            return reject(&leg.sender, "it does not accept links of this class now").await;
         };
         let peer = NodeId(asked.node);
         let version = asked.version.min(self.direct.speaks().newest);
@@ -120,7 +120,7 @@ impl Shared {
         // The path is stored before the response, because the move may follow at once.
         let responses = path.sender.share();
         if !self.resumable.offer_path(number, path) {
-            return refuse(&responses, "the relayed link has ended").await;
+            return reject(&responses, "the relayed link has ended").await;
         }
         confirm(&responses, proto::Accepted::default()).await
     }
@@ -134,9 +134,9 @@ async fn confirm(sender: &LinkSender, accepted: proto::Accepted) -> Result<(), B
         .await
 }
 
-async fn refuse(sender: &LinkSender, reason: &str) -> Result<(), Broken> {
-    let refused = Content::Refused(reason.to_owned());
-    sender.send(message::frame(refused)).await
+async fn reject(sender: &LinkSender, reason: &str) -> Result<(), Broken> {
+    let rejected = Content::Rejected(reason.to_owned());
+    sender.send(message::frame(rejected)).await
 }
 
 /// Passes on the frames of one direction, without decoding them. Its end leaves the other direction open, whose last frames may

@@ -7,7 +7,7 @@ use futures::future::{join, ready};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::{MemoryLinks, Refusal, grpc::tests::Trio};
+use crate::{MemoryLinks, Rejection, grpc::tests::Trio};
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -19,8 +19,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 struct Watched {
     links: Arc<dyn Links>,
     relay_attempts: AtomicUsize,
-    /// Whether node two refuses this one.
-    is_refused: AtomicBool,
+    /// Whether node two rejects this one.
+    is_rejected: AtomicBool,
 }
 
 impl Links for Watched {
@@ -28,11 +28,11 @@ impl Links for Watched {
         if class == Class::Relay {
             self.relay_attempts.fetch_add(1, Ordering::Relaxed);
         }
-        if to == TWO && self.is_refused.load(Ordering::Relaxed) {
-            let refusal = Refusal::Certificate(TWO);
-            let refused = ready(Err(OpenError::Refused { to, refusal }));
+        if to == TWO && self.is_rejected.load(Ordering::Relaxed) {
+            let rejection = Rejection::Certificate(TWO);
+            let rejected = ready(Err(OpenError::Rejected { to, rejection }));
             // tidy: the clock is paused.
-            return time::sleep(MINUTE / 12).then(|()| refused).boxed();
+            return time::sleep(MINUTE / 12).then(|()| rejected).boxed();
         }
         self.links.open(to, class)
     }
@@ -59,7 +59,7 @@ impl Mesh {
         let watched = |links| Watched {
             links,
             relay_attempts: AtomicUsize::new(0),
-            is_refused: AtomicBool::new(false),
+            is_rejected: AtomicBool::new(false),
         };
         let direct = BTreeMap::from_iter(ids().map(|id| (id, Arc::new(watched(direct(id))))));
         let (mut nodes, mut jobs) = (BTreeMap::new(), JoinSet::new());
@@ -301,11 +301,11 @@ async fn a_node_that_is_down_costs_each_other_one_a_question_every_few_seconds()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_relay_does_not_get_around_a_refusal() {
+async fn a_relay_does_not_get_around_a_rejection() {
     let (mesh, hub) = Mesh::in_memory(3).await;
-    mesh.direct[&ONE].is_refused.store(true, Ordering::Relaxed);
-    let refused = mesh.nodes[&ONE].open(TWO, Class::Forward).await;
-    assert!(matches!(refused, Err(OpenError::Refused { .. })));
+    mesh.direct[&ONE].is_rejected.store(true, Ordering::Relaxed);
+    let rejected = mesh.nodes[&ONE].open(TWO, Class::Forward).await;
+    assert!(matches!(rejected, Err(OpenError::Rejected { .. })));
     cut(&hub, ONE, TWO);
     assert!(mesh.link(MINUTE).await.is_none());
 }

@@ -174,11 +174,11 @@ struct Talk {
     over: Option<String>,
 }
 
-type Answer = Result<Bytes, RpcError>;
+type CallResult = Result<Bytes, RpcError>;
 
 /// A request without a response.
 struct Question {
-    reply: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<CallResult>,
     _place: OwnedSemaphorePermit,
 }
 
@@ -228,7 +228,7 @@ impl Session {
         &self,
         request: Bytes,
         place: OwnedSemaphorePermit,
-    ) -> Result<(Waiting<'_>, oneshot::Receiver<Answer>), RpcError> {
+    ) -> Result<(Waiting<'_>, oneshot::Receiver<CallResult>), RpcError> {
         let (reply, answer) = oneshot::channel();
         let mut talk = self.talk.lock();
         if let Some(reason) = &talk.over {

@@ -141,11 +141,11 @@ fn answer_weight(content: &Content) -> usize {
 }
 
 /// The number of a request and its response; `None` if the request was cancelled.
-type Answered = (u64, Option<Result<Bytes, String>>);
+type HandledRequest = (u64, Option<Result<Bytes, String>>);
 
 /// The requests of one node on one link. Fields are dropped in this order.
 struct Serving {
-    open: FuturesUnordered<BoxFuture<'static, Answered>>,
+    open: FuturesUnordered<BoxFuture<'static, HandledRequest>>,
     /// For each request the handle that aborts it, and its size.
     numbers: BTreeMap<u64, (AbortHandle, usize)>,
     /// Size of the open requests, in bytes.
@@ -297,7 +297,7 @@ impl Serving {
         }
     }
 
-    fn answered(&mut self, (number, answer): Answered) {
+    fn answered(&mut self, (number, answer): HandledRequest) {
         if let Some((_, weight)) = self.numbers.remove(&number) {
             self.weight -= weight;
         }

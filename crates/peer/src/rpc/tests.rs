@@ -275,8 +275,11 @@ async fn keeps_the_contract(world: &World) {
 
     // Messages that cannot be sent fail, and the link stays open.
     let long = Bytes::from(vec![0; crate::FRAME_BYTES_MAX]);
-    let refused = world.asking.call(TWO, long).await;
-    assert!(matches!(refused, Err(RpcError::NotSent(_))), "{refused:?}");
+    let rejected = world.asking.call(TWO, long).await;
+    assert!(
+        matches!(rejected, Err(RpcError::NotSent(_))),
+        "{rejected:?}"
+    );
     for impossible in ["long", "panic"] {
         let unanswered = world.call(impossible).await;
         assert!(

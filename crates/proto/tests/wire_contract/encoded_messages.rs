@@ -44,7 +44,7 @@ fn encoded_history_chunk_decodes_to_the_bytes_it_was_read_from() {
 }
 
 #[test]
-fn fields_of_every_wire_type_survive_and_a_cut_one_is_refused() {
+fn fields_of_every_wire_type_survive_and_a_cut_one_is_rejected() {
     let mut bytes = Vec::new();
     prost::encoding::uint64::encode(1, &300, &mut bytes);
     prost::encoding::fixed32::encode(2, &7, &mut bytes);

@@ -40,11 +40,11 @@ impl Replay {
             time => time,
         };
         if !self.load_bases(time).await? {
-            let refusal = without_bases(time, &self.timeline, safe);
+            let rejection = without_bases(time, &self.timeline, safe);
             // A gap may be recorded as longer than it is, and lost objects may be back. Only the log can tell.
             self.timeline.forget_records(time);
             if !self.load_bases(time).await? {
-                return Err(refusal);
+                return Err(rejection);
             }
         }
         if is_single {
@@ -53,7 +53,7 @@ impl Replay {
         let mut segments = self.unread(time).await?;
         match self.advance_over_gaps(time, &mut segments).await? {
             None => self.settle(time, &mut segments).await,
-            Some(refusal) => Err(refusal),
+            Some(rejection) => Err(rejection),
         }
     }
 
@@ -64,9 +64,9 @@ impl Replay {
         segments: &mut Segments,
     ) -> Result<Option<ReplayError>, ReplayError> {
         while !self.advance(time, segments).await? {
-            let refusal = self.stuck_before(time);
+            let rejection = self.stuck_before(time);
             if !self.load_bases(time).await? {
-                return Ok(Some(refusal));
+                return Ok(Some(rejection));
             }
             *segments = self.unread(time).await?;
         }

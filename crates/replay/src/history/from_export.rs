@@ -324,7 +324,7 @@ mod tests {
     use crate::testing::{export, history};
 
     #[test]
-    fn a_damaged_export_is_refused() {
+    fn a_damaged_export_is_rejected() {
         let whole = export("act:A act:B");
         for (text, reason) in [
             (String::new(), "it has no start"),
@@ -344,16 +344,16 @@ mod tests {
                 "the payload of event 2",
             ),
         ] {
-            let refused = Export::parse(&text).unwrap_err().to_string();
-            assert!(refused.starts_with(reason), "{text}: {refused}");
+            let rejected = Export::parse(&text).unwrap_err().to_string();
+            assert!(rejected.starts_with(reason), "{text}: {rejected}");
         }
     }
 
     #[test]
     fn the_error_for_a_damaged_export_does_not_quote_it() {
-        let refused = Export::parse(r#"{"index": "zebrafish"}"#).unwrap_err();
+        let rejected = Export::parse(r#"{"index": "zebrafish"}"#).unwrap_err();
         assert_eq!(
-            refused.to_string(),
+            rejected.to_string(),
             "it is not an exported history: line 1 is invalid at column 21"
         );
     }

@@ -162,7 +162,7 @@ fn commands_are_shared_not_copied_when_decoded() {
 }
 
 #[test]
-fn contradictions_are_refused() {
+fn contradictions_are_rejected() {
     let membership = |voter_sets: Vec<Vec<u64>>, node_ids: Vec<u64>| {
         let voter_sets = voter_sets
             .into_iter()
@@ -227,7 +227,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_decode_or_are_refused(bytes in collection::vec(any::<u8>(), 0..100)) {
+    fn any_bytes_decode_or_are_rejected(bytes in collection::vec(any::<u8>(), 0..100)) {
         let bytes = Bytes::from(bytes);
         let _ = decode_vote(bytes.clone());
         let _ = decode_log_id(bytes.clone());
@@ -237,7 +237,7 @@ proptest! {
 }
 
 #[test]
-fn an_empty_set_of_voters_is_refused() {
+fn an_empty_set_of_voters_is_rejected() {
     let message = proto::Membership {
         voter_sets: vec![proto::VoterSet::default()],
         node_ids: vec![1],

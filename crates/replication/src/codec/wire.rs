@@ -47,9 +47,9 @@ pub(crate) enum Call {
         had: LogId,
     },
     /// Says that the sending node is alive. Has no answer.
-    Pulse,
+    Heartbeat,
     /// Asks whether the receiving node still hears from the given node.
-    Hears(NodeId),
+    IndirectProbe(NodeId),
 }
 
 /// A received request. Its group and number are known even if its body cannot be decoded.
@@ -124,8 +124,10 @@ fn call(body: Option<request::Body>) -> Result<Call, DecodeFault> {
             leader: some_vote(LOSS, message.vote.as_ref())?,
             had: log_id(message.had.ok_or(missing(LOSS, "position"))?),
         },
-        request::Body::Pulse(proto::Pulse {}) => Call::Pulse,
-        request::Body::Hears(proto::Hears { node_id }) => Call::Hears(NodeId(node_id)),
+        request::Body::Heartbeat(proto::Heartbeat {}) => Call::Heartbeat,
+        request::Body::IndirectProbe(proto::IndirectProbe { node_id }) => {
+            Call::IndirectProbe(NodeId(node_id))
+        }
     })
 }
 
@@ -145,11 +147,11 @@ pub(crate) fn decode_answer(bytes: Bytes) -> Result<(u64, answer::Body), DecodeF
 
 /// Encodes the message that says that this node is alive.
 pub(crate) fn encode_pulse() -> Bytes {
-    encode_request(NO_GROUP, 0, request::Body::Pulse(proto::Pulse {}))
+    encode_request(NO_GROUP, 0, request::Body::Heartbeat(proto::Heartbeat {}))
 }
 
 pub(crate) fn hears_message(node: NodeId) -> request::Body {
-    request::Body::Hears(proto::Hears { node_id: node.0 })
+    request::Body::IndirectProbe(proto::IndirectProbe { node_id: node.0 })
 }
 
 /// Creates a request to append the entries that follow `previous`, on behalf of a leader.
@@ -364,7 +366,7 @@ pub(crate) fn encode_snapshot_answer(outcome: Result<&Vote, String>) -> Bytes {
     use proto::snapshot_answer::Outcome;
     let outcome = match outcome {
         Ok(vote) => Outcome::Vote(vote_message(vote)),
-        Err(reason) => Outcome::Refused(reason),
+        Err(reason) => Outcome::Rejected(reason),
     };
     let answer = proto::SnapshotAnswer {
         outcome: Some(outcome),
@@ -378,7 +380,7 @@ pub(crate) fn decode_snapshot_answer(bytes: Bytes) -> Result<Result<Vote, String
     let answer: proto::SnapshotAnswer = decode(ANSWER, bytes)?;
     Ok(match answer.outcome.ok_or(missing(ANSWER, "outcome"))? {
         Outcome::Vote(stands) => Ok(vote(&stands)),
-        Outcome::Refused(reason) => Err(reason),
+        Outcome::Rejected(reason) => Err(reason),
     })
 }
 

@@ -161,7 +161,7 @@ async fn entries_are_applied_in_the_order_of_the_proposals() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn proposals_of_another_leadership_are_refused() {
+async fn proposals_of_another_leadership_are_rejected() {
     let node = single();
     let (group, term) = node.start_single().await;
 

@@ -15,7 +15,7 @@ use crate::retry::RetryLimit;
 
 impl PartitionClient {
     /// Forwards a completion to the leader. Retries for as long as the worker waits, because most SDKs drop a
-    /// completion that is refused, and its work item would stay leased.
+    /// completion that is rejected, and its work item would stay leased.
     ///
     /// # Errors
     /// [`ProposeError`]: the lease stays, and the same completion may be sent again.
@@ -74,7 +74,7 @@ impl Call for ForwardedCompletion {
             CompletionResult::Computed(ComputedOutcome::Unknown) => {
                 Judged::Unknown(response::Nothing {})
             }
-            CompletionResult::Computed(ComputedOutcome::Refused(why)) => Judged::Refused(why),
+            CompletionResult::Computed(ComputedOutcome::Rejected(why)) => Judged::Rejected(why),
         };
         Response::Judged(response::Judged {
             judged: Some(judged),
@@ -90,7 +90,7 @@ impl Call for ForwardedCompletion {
         Ok(CompletionResult::Computed(match judged {
             Judged::Committed(call) => ComputedOutcome::Committed { call },
             Judged::Unknown(_) => ComputedOutcome::Unknown,
-            Judged::Refused(why) => ComputedOutcome::Refused(why),
+            Judged::Rejected(why) => ComputedOutcome::Rejected(why),
         }))
     }
 }

@@ -57,8 +57,8 @@ impl Router {
     }
 
     /// As [`longhaul_partition::Partition::lend_place`].
-    pub(crate) async fn lend_place(&self, key: InstanceKey) -> Result<(), ReadError> {
-        Ok(self.client(&key).call(LendPlace(key)).await?)
+    pub(crate) async fn lend_slot(&self, key: InstanceKey) -> Result<(), ReadError> {
+        Ok(self.client(&key).call(LendSlot(key)).await?)
     }
 }
 
@@ -204,18 +204,18 @@ impl Call for ListLeased {
 
 /// Lets a sub-orchestration begin above the limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LendPlace(InstanceKey);
+pub(crate) struct LendSlot(InstanceKey);
 
-impl Call for LendPlace {
+impl Call for LendSlot {
     type Reply = ();
     type Message = stored::InstanceKey;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<(), Failure> {
-        Ok(leader.partition.lend_place(&self.0)?)
+        Ok(leader.partition.lend_slot(&self.0)?)
     }
 
     fn encode(&self) -> Request {
-        Request::LendPlace(key_to_wire(&self.0))
+        Request::LendSlot(key_to_wire(&self.0))
     }
 
     fn decode(message: Self::Message) -> Result<Self, Malformed> {

@@ -124,7 +124,7 @@ fn reply_to_wire(reply: &Reply) -> wire::Reply {
             }),
         }),
         // Partitions return `Moved` as an error.
-        Reply::Refused | Reply::Moved => ReplyBody::Refused(nothing),
+        Reply::Rejected | Reply::Moved => ReplyBody::Rejected(nothing),
         Reply::Purged { count, live } => ReplyBody::Purged(p::Purged {
             count: *count,
             live: *live,
@@ -161,7 +161,7 @@ fn reply(reply: wire::Reply) -> Result<Reply, Malformed> {
             EventObstacleBody::OtherExecution(_) => EventObstacle::OtherExecution,
             EventObstacleBody::Full(_) => EventObstacle::Full,
         }),
-        ReplyBody::Refused(_) => Reply::Refused,
+        ReplyBody::Rejected(_) => Reply::Rejected,
         ReplyBody::Purged(purged) => Reply::Purged {
             count: purged.count,
             live: purged.live,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_dispatch::TenantStats;
-use longhaul_limiter::{Answer, Report, SessionId, Tenant};
+use longhaul_limiter::{Report, ReportResponse, SessionId, Tenant};
 use longhaul_partition::{LimiterTransport, limiter_hash};
 use longhaul_proto::routing::v1::{self as wire, response};
 use longhaul_types::HubId;
@@ -44,7 +44,7 @@ impl RouterTransport {
 }
 
 impl LimiterTransport for RouterTransport {
-    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<Answer>> {
+    fn report(&self, hub: HubId, report: Report) -> BoxFuture<'static, Option<ReportResponse>> {
         self.call(hub, ReportUsage(hub, report))
     }
 
@@ -92,10 +92,10 @@ impl PartitionClient {
 pub(crate) struct ReportUsage(HubId, Report);
 
 impl Call for ReportUsage {
-    type Reply = Answer;
+    type Reply = ReportResponse;
     type Message = wire::Report;
 
-    async fn perform(self, leader: &Leader<'_>) -> Result<Answer, Failure> {
+    async fn perform(self, leader: &Leader<'_>) -> Result<ReportResponse, Failure> {
         match leader.partition.range().covers(limiter_hash(self.0)) {
             true => Ok(leader.partition.report_usage(self.0, self.1).await?),
             false => Err(Failure::Moved(None)),
@@ -110,11 +110,11 @@ impl Call for ReportUsage {
         limiter::report(message).map(|(hub, report)| Self(hub, report))
     }
 
-    fn encode_reply(answer: Answer) -> Response {
+    fn encode_reply(answer: ReportResponse) -> Response {
         limiter::answer_to_wire(answer)
     }
 
-    fn decode_reply(response: Response) -> Result<Answer, Malformed> {
+    fn decode_reply(response: Response) -> Result<ReportResponse, Malformed> {
         limiter::answer(response)
     }
 }

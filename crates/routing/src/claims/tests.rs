@@ -20,7 +20,7 @@ use longhaul_dispatch::{
 };
 use longhaul_engine::Reply;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_partition::testing::start_single_node;
 use longhaul_partition::{Config, Partition, Partitions, Setup};
 use longhaul_peer::{Class, Contact, MemoryLinks, RpcHandler, RpcSetup};
@@ -285,14 +285,14 @@ impl Node {
             tags: Default::default(),
             trace: None,
         };
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: vec![Decided { id: 1, action }],
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         self.complete_turn(claimed, answer).await;
     }
 
-    async fn complete_turn(&self, claimed: &Claimed, answer: Answer) {
+    async fn complete_turn(&self, claimed: &Claimed, answer: TurnResponse) {
         let partition = self.partition();
         let lease = partition.turn_lease(self.lease(claimed));
         let completed = partition.complete_turn(lease.expect("leased"), answer);

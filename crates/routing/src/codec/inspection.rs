@@ -189,7 +189,7 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
     };
     wire::Standing {
         since: Some(timestamp_to_wire(standing.since)),
-        setbacks: standing.setbacks,
+        failed_deliveries: standing.failed_deliveries,
         taken_over: standing.is_taken_over,
         redelivered: standing.is_redelivered,
         parked: standing.parked,
@@ -224,7 +224,7 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
     Ok(ItemStatus {
         place,
         since: timestamp(standing.since)?,
-        setbacks: standing.setbacks,
+        failed_deliveries: standing.failed_deliveries,
         is_taken_over: standing.taken_over,
         is_redelivered: standing.redelivered,
         parked: standing.parked,

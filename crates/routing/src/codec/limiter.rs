@@ -3,8 +3,8 @@
 use std::num::NonZeroU64;
 
 use longhaul_limiter::{
-    Account, Answer, Demand, Grant, Hold, Need, Priority, Report, SessionId, Usage, Vacancy, Want,
-    WorkerPool,
+    Account, Demand, Grant, Hold, Need, Priority, Report, ReportResponse, SessionId, Usage,
+    Vacancy, Want, WorkerPool,
 };
 use longhaul_proto::routing::v1::{self as wire, permits, report};
 use longhaul_types::{HashRange, HubId};
@@ -157,9 +157,9 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
     Ok((hub, report))
 }
 
-pub(crate) fn answer_to_wire(answer: Answer) -> Response {
+pub(crate) fn answer_to_wire(answer: ReportResponse) -> Response {
     match answer {
-        Answer::Permits {
+        ReportResponse::Permits {
             grants,
             is_contended,
             vacancies,
@@ -183,11 +183,11 @@ pub(crate) fn answer_to_wire(answer: Answer) -> Response {
                 vacancies: vacancies.collect(),
             })
         }
-        Answer::Reopen { limiter } => Response::Reopen(limiter),
+        ReportResponse::Reopen { limiter } => Response::Reopen(limiter),
     }
 }
 
-pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
+pub(crate) fn answer(response: Response) -> Result<ReportResponse, Malformed> {
     match response {
         Response::Permits(wire::Permits {
             grants,
@@ -211,13 +211,13 @@ pub(crate) fn answer(response: Response) -> Result<Answer, Malformed> {
                     was_full: it.was_full,
                 })
             });
-            Ok(Answer::Permits {
+            Ok(ReportResponse::Permits {
                 grants: grants.collect(),
                 is_contended,
                 vacancies: vacancies.collect::<Result<_, Malformed>>()?,
             })
         }
-        Response::Reopen(limiter) => Ok(Answer::Reopen { limiter }),
+        Response::Reopen(limiter) => Ok(ReportResponse::Reopen { limiter }),
         _ => Err(Malformed::Missing("Permits")),
     }
 }
@@ -309,7 +309,7 @@ mod tests {
             passes: true,
         }];
         for sent in [
-            Answer::Permits {
+            ReportResponse::Permits {
                 grants,
                 is_contended: true,
                 vacancies: vec![Vacancy {
@@ -319,7 +319,7 @@ mod tests {
                     was_full: true,
                 }],
             },
-            Answer::Reopen { limiter: 0 },
+            ReportResponse::Reopen { limiter: 0 },
         ] {
             assert_eq!(answer(answer_to_wire(sent.clone())), Ok(sent));
         }

@@ -1,4 +1,4 @@
-//! Tests that calls and results are decoded as they were encoded, and that invalid messages are refused.
+//! Tests that calls and results are decoded as they were encoded, and that invalid messages are rejected.
 
 mod insight;
 
@@ -245,7 +245,7 @@ fn any_reply() -> impl Strategy<Value = Reply> {
             Just(longhaul_engine::EventObstacle::Full),
         ]
         .prop_map(Reply::NotRaised),
-        Just(Reply::Refused),
+        Just(Reply::Rejected),
         (any::<u32>(), any::<u32>()).prop_map(|(count, live)| Reply::Purged { count, live }),
         any::<u64>().prop_map(|through| Reply::Received { through }),
     ]
@@ -288,7 +288,7 @@ fn any_completion_result() -> impl Strategy<Value = CompletionResult> {
         any::<u64>()
             .prop_map(|call| CompletionResult::Computed(ComputedOutcome::Committed { call })),
         Just(CompletionResult::Computed(ComputedOutcome::Unknown)),
-        any_text().prop_map(|why| CompletionResult::Computed(ComputedOutcome::Refused(why))),
+        any_text().prop_map(|why| CompletionResult::Computed(ComputedOutcome::Rejected(why))),
         vec(any_bytes(), 0..3).prop_map(CompletionResult::Next),
     ]
 }
@@ -311,7 +311,7 @@ fn decode_as<C: Call>(request: Bytes) -> Option<(Target, C)> {
     Some((partition, *(call as Box<dyn Any>).downcast().ok()?))
 }
 
-/// Checks that calls, replies and failures are decoded as they were encoded, and that any bytes are decoded or refused.
+/// Checks that calls, replies and failures are decoded as they were encoded, and that any bytes are decoded or rejected.
 fn check<C>(calls: impl Strategy<Value = C>, replies: impl Strategy<Value = C::Reply>)
 where
     C: Call + Debug + PartialEq,
@@ -459,7 +459,7 @@ fn horizons_are_decoded_as_encoded() {
 }
 
 #[test]
-fn the_reply_to_another_call_is_refused() {
+fn the_reply_to_another_call_is_rejected() {
     let response = encode_response(Ok(RemoveHub::encode_reply(())));
     assert_eq!(
         decode_response::<Count>(response),
@@ -491,7 +491,7 @@ fn payloads_are_slices_of_the_message() {
 }
 
 #[test]
-fn missing_and_invalid_fields_are_refused() {
+fn missing_and_invalid_fields_are_rejected() {
     let decoded = |operation| {
         let request = wire::Request {
             halvings: 0,

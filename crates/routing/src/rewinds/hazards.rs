@@ -7,7 +7,7 @@ use std::fmt;
 use longhaul_engine::history::failure::ID_TAKEN;
 use longhaul_engine::history::read::{Stored, read, time_of};
 use longhaul_engine::rewind::{
-    self, Advice, ChildFate, Compensation, Condition, ParentCallState, Restart, RewindOptions,
+    self, Advice, ChildOutcome, Compensation, Condition, ParentCallState, Restart, RewindOptions,
     Subject,
 };
 use longhaul_engine::{InstanceKey, InstanceView, Status};
@@ -94,7 +94,7 @@ impl Router {
         Ok(hazard.or(terminated.map(Hazard::Terminated)))
     }
 
-    /// Returns the hazard of a descendant's compensation, so that its alternatives are not refused in turn.
+    /// Returns the hazard of a descendant's compensation, so that its alternatives are not rejected in turn.
     async fn hazard_below(
         &self,
         key: InstanceKey,
@@ -165,14 +165,14 @@ impl Router {
 /// Finds a descendant that starts over because another parent or a client has reused its ID.
 fn taken_id(preview: &RewindPreview) -> Option<Hazard> {
     let taken = preview.descendants.found.iter().find(|it| {
-        // A child whose start was refused has never run.
-        let was_refused = it
+        // A child whose start was rejected has never run.
+        let was_rejected = it
             .child
             .failure
             .as_ref()
             .is_some_and(|it| it.kind == ID_TAKEN);
-        let starts_over = it.fate == ChildFate::StartsAgain(Restart::Replaced);
-        it.is_id_taken && starts_over && !was_refused && it.child.condition == Condition::Always
+        let starts_over = it.fate == ChildOutcome::StartsAgain(Restart::Replaced);
+        it.is_id_taken && starts_over && !was_rejected && it.child.condition == Condition::Always
     });
     taken.map(|it| Hazard::IdTaken(it.child.instance.clone()))
 }

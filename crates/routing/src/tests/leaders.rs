@@ -171,12 +171,12 @@ async fn a_follower_names_the_leader_which_is_called_from_then_on() {
     }
 }
 
-async fn assert_refused_after(client: &PartitionClient, timeout: Duration) {
+async fn assert_rejected_after(client: &PartitionClient, timeout: Duration) {
     let began = Instant::now();
-    let refused = client.propose(create("a")).await;
+    let rejected = client.propose(create("a")).await;
     assert!(
-        matches!(refused, Err(ProposeError::NotApplied(_))),
-        "{refused:?}"
+        matches!(rejected, Err(ProposeError::NotApplied(_))),
+        "{rejected:?}"
     );
     let held = began.elapsed();
     assert!(
@@ -190,7 +190,7 @@ async fn a_sealed_cluster_does_not_hold_calls_for_an_election() {
     let cluster = Cluster::start().await;
     let router = cluster.router(REPLICAS[0]);
     router.set_seal(Seal::Sealed(1)).await.expect("committed");
-    assert_refused_after(&router.client(&key("a")), RETRY_TIMEOUT).await;
+    assert_rejected_after(&router.client(&key("a")), RETRY_TIMEOUT).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,7 +204,7 @@ async fn a_call_without_a_leader_waits_longer_while_a_majority_is_reachable() {
         cluster.links.cut_off(lost);
         // tidy: the clock is paused.
         tokio::time::sleep(Duration::from_secs(10)).await;
-        assert_refused_after(&client, timeout).await;
+        assert_rejected_after(&client, timeout).await;
     }
     let unread = client.view(&key("a")).await;
     assert!(

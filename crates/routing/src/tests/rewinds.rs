@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event;
 use longhaul_engine::rewind::{
-    Advice, ChildFate, FromStep, Obstacle, ParentCallState, RewindOptions,
+    Advice, ChildOutcome, FromStep, Obstacle, ParentCallState, RewindOptions,
 };
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Command, FeatureLevel, Reply, Status};
 use longhaul_types::{ExecutionId, Feature, NeedsUpgrade, Timestamp};
 
@@ -71,12 +71,12 @@ impl<'a> Family<'a> {
             early: None,
         };
         *turn += 1;
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions
                 .into_iter()
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let turn = decide(&context, answer, at, &mut || {
             ExecutionId::new("of the child")
@@ -93,7 +93,7 @@ impl<'a> Family<'a> {
             .await
     }
 
-    /// Returns the reason why a plain rewind is refused as unsafe.
+    /// Returns the reason why a plain rewind is rejected as unsafe.
     async fn hazard(&self, id: &str, compensations: Compensations) -> Option<Hazard> {
         match self
             .command_knowing(id, (RewindOptions::default(), compensations))
@@ -175,7 +175,7 @@ fn reopen() -> RewindOptions {
 }
 
 #[tokio::test(start_paused = true)]
-async fn dropping_only_the_kept_events_is_refused_until_the_upgrade_is_finished() {
+async fn dropping_only_the_kept_events_is_rejected_until_the_upgrade_is_finished() {
     let cluster = Cluster::start_before_upgrade().await;
     let router = cluster.router(BYSTANDER);
     let family = Family::start(router).await;
@@ -183,7 +183,7 @@ async fn dropping_only_the_kept_events_is_refused_until_the_upgrade_is_finished(
         drop_kept_events: true,
         ..RewindOptions::default()
     };
-    let refusal = RewindRejection::NeedsUpgrade(NeedsUpgrade(Feature::AcknowledgedEvents));
+    let rejection = RewindRejection::NeedsUpgrade(NeedsUpgrade(Feature::AcknowledgedEvents));
     let parent = key(PARENT);
     let preview = router.preview_rewind(
         &parent,
@@ -192,11 +192,11 @@ async fn dropping_only_the_kept_events_is_refused_until_the_upgrade_is_finished(
     );
     assert_eq!(
         preview.await.expect("readable").err().as_ref(),
-        Some(&refusal)
+        Some(&rejection)
     );
     assert_eq!(
         family.command(PARENT, options.clone()).await.err(),
-        Some(refusal)
+        Some(rejection)
     );
     let from = FromStep {
         drop_events: true,
@@ -214,9 +214,9 @@ async fn a_child_is_not_reopened_if_its_parent_has_its_result() {
     let router = cluster.router(BYSTANDER);
     let mut family = Family::start(router).await;
     family.child_turn(1, end(Status::Completed)).await;
-    let refusal = family.command(&family.child, reopen()).await;
+    let rejection = family.command(&family.child, reopen()).await;
     assert!(matches!(
-        refusal,
+        rejection,
         Err(RewindRejection::ParentHasResult {
             status: Status::Running,
             ..
@@ -280,7 +280,7 @@ async fn a_child_that_has_handled_its_failure_is_rewound_before_its_parent() {
         .expect("readable")
         .expect("it has failed")
         .descendants;
-    assert_eq!(descendants.found[0].fate, ChildFate::Rewound);
+    assert_eq!(descendants.found[0].fate, ChildOutcome::Rewound);
     assert_eq!(descendants.running_nothing, std::slice::from_ref(&child.id));
     let advised = router.advise_rewind(&key(PARENT)).await.expect("readable");
     let [first, last] = &advised[..] else {
@@ -371,8 +371,8 @@ async fn a_child_that_may_have_undone_a_step_is_not_rewound_alone_or_with_its_pa
         call: std::num::NonZeroU32::new(1),
         ..FromStep::first("Ship")
     };
-    let refusal = family.command(PARENT, from_the_call.into()).await;
-    assert!(matches!(refusal, Err(RewindRejection::Unsafe(_))));
+    let rejection = family.command(PARENT, from_the_call.into()).await;
+    assert!(matches!(rejection, Err(RewindRejection::Unsafe(_))));
     // This starts the child over.
     assert!(
         family
@@ -383,7 +383,7 @@ async fn a_child_that_may_have_undone_a_step_is_not_rewound_alone_or_with_its_pa
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_refusal_of_a_finished_parent_advises_a_rewind_of_its_child_that_is_accepted() {
+async fn the_rejection_of_a_finished_parent_advises_a_rewind_of_its_child_that_is_accepted() {
     let cluster = Cluster::start().await;
     let mut family = Family::start(cluster.router(BYSTANDER)).await;
     let child = family.child.clone();

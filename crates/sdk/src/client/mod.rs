@@ -36,7 +36,7 @@ impl Client {
     /// `Endpoint=http://localhost:8080;TaskHub=orders;Authentication=None`.
     ///
     /// # Errors
-    /// If the text is invalid, the server cannot be reached, or it refuses the task hub or the caller.
+    /// If the text is invalid, the server cannot be reached, or it rejects the task hub or the caller.
     pub async fn connect(endpoint: &str) -> Result<Self, Error> {
         Self::connect_to(endpoint.parse().map_err(ConnectError::Endpoint)?).await
     }

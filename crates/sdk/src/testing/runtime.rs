@@ -20,7 +20,7 @@ impl ActivityRuntime {
         if Handle::try_current().is_err() {
             return runtime.block_on(activity);
         }
-        // Tokio refuses to run one runtime on a thread of another.
+        // Tokio rejects to run one runtime on a thread of another.
         let ran = thread::scope(|scope| scope.spawn(|| runtime.block_on(activity)).join());
         ran.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }

@@ -56,14 +56,14 @@ fn words(command: &str) -> Vec<String> {
     words
 }
 
-/// Returns why the command line refuses a command; `None` if it accepts it, or only lacks arguments.
-fn refusal(command: &str) -> Option<String> {
-    let refused = Cli::try_parse_from(words(command)).err()?;
+/// Returns why the command line rejects a command; `None` if it accepts it, or only lacks arguments.
+fn rejection(command: &str) -> Option<String> {
+    let rejected = Cli::try_parse_from(words(command)).err()?;
     let is_unknown = matches!(
-        refused.kind(),
+        rejected.kind(),
         ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument
     );
-    is_unknown.then(|| refused.to_string())
+    is_unknown.then(|| rejected.to_string())
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn commands_in_messages_and_documents_exist() {
         files(&root.join(place), &mut texts);
     }
     let mut count = 0;
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for path in texts {
         let text = std::fs::read_to_string(&path).expect("readable");
         for (place, begin) in text.match_indices("`longhaul ") {
@@ -87,19 +87,19 @@ fn commands_in_messages_and_documents_exist() {
                 continue;
             }
             count += 1;
-            refused.extend(
-                refusal(&command).map(|why| format!("{}: {command}: {why}", path.display())),
+            rejected.extend(
+                rejection(&command).map(|why| format!("{}: {command}: {why}", path.display())),
             );
         }
     }
     assert!(count > 50, "only {count} commands were found");
-    assert!(refused.is_empty(), "{}", refused.join("\n"));
+    assert!(rejected.is_empty(), "{}", rejected.join("\n"));
 }
 
 #[test]
 fn unknown_commands_are_recognised() {
-    assert_eq!(refusal("longhaul node replace n3"), None);
-    assert_eq!(refusal("longhaul instance causes -q 'ended>-1h'"), None);
-    assert!(refusal("longhaul instance vanish").is_some());
-    assert!(refusal("longhaul instance list --nothing").is_some());
+    assert_eq!(rejection("longhaul node replace n3"), None);
+    assert_eq!(rejection("longhaul instance causes -q 'ended>-1h'"), None);
+    assert!(rejection("longhaul instance vanish").is_some());
+    assert!(rejection("longhaul instance list --nothing").is_some());
 }

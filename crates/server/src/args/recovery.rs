@@ -75,7 +75,7 @@ pub enum StandbyCommand {
     /// After promotion, the process keeps running as `longhaul server`.
     Run(Box<StandbyRunArgs>),
     /// Show the local standby's replication progress
-    Status(StandbyPlace),
+    Status(StandbyLocation),
     /// Fail over by making the local standby the first node of a new cluster
     ///
     /// Seal the old cluster first with `longhaul cluster seal`, or pass --force.
@@ -92,7 +92,7 @@ pub enum StandbyCommand {
 
         /// The standby
         #[command(flatten)]
-        place: StandbyPlace,
+        place: StandbyLocation,
     },
 }
 
@@ -117,7 +117,7 @@ pub struct StandbyRunArgs {
 
 /// Names a standby that runs on this machine.
 #[derive(Debug, Args)]
-pub struct StandbyPlace {
+pub struct StandbyLocation {
     /// The standby's configuration file
     #[arg(long, value_name = "FILE", env = "LONGHAUL_CONFIG")]
     config: Option<PathBuf>,
@@ -131,7 +131,7 @@ pub struct StandbyPlace {
     pub output: Output,
 }
 
-impl StandbyPlace {
+impl StandbyLocation {
     /// Returns the data directory.
     ///
     /// # Errors

@@ -56,7 +56,7 @@ pub(super) struct Wanted {
 
 /// Whether the Secret can stay as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum SecretState {
     Complete,
     /// The certificate has to be replaced, for this reason.
     Renew(String),
@@ -122,7 +122,11 @@ fn issue(
 ///
 /// # Errors
 /// It lacks a key that nodes need, or nodes would not accept its certificate and it cannot be renewed.
-pub(super) fn check(content: &Content, wanted: &Wanted, now: Duration) -> anyhow::Result<Verdict> {
+pub(super) fn check(
+    content: &Content,
+    wanted: &Wanted,
+    now: Duration,
+) -> anyhow::Result<SecretState> {
     let is_missing = |key: &&str| content.get(*key).is_none_or(Vec::is_empty);
     let missing: Vec<&str> = NEEDED.into_iter().filter(is_missing).collect();
     ensure!(
@@ -137,10 +141,10 @@ pub(super) fn check(content: &Content, wanted: &Wanted, now: Duration) -> anyhow
     let reason = reason_to_renew(content, wanted, now)?;
     let can_renew = !is_missing(&AUTHORITY_KEY);
     match reason {
-        Some(reason) if can_renew => Ok(Verdict::Renew(reason)),
+        Some(reason) if can_renew => Ok(SecretState::Renew(reason)),
         // The certificate was issued elsewhere, and is renewed there.
         _ => match verify(content, now) {
-            Ok(()) => Ok(Verdict::Complete),
+            Ok(()) => Ok(SecretState::Complete),
             Err(error) => Err(error.context(format!(
                 "nodes would refuse {CERTIFICATE}, and without {AUTHORITY_KEY} this command cannot renew it"
             ))),
@@ -232,15 +236,15 @@ mod tests {
     fn renewed(before: &Wanted, after: &Wanted, later: Duration) -> String {
         let content = create(before, NOW).expect("created");
         match check(&content, after, NOW + later).expect("usable") {
-            Verdict::Complete => String::new(),
-            Verdict::Renew(reason) => {
+            SecretState::Complete => String::new(),
+            SecretState::Renew(reason) => {
                 let fresh = renew(&content, after, NOW + later).expect("renewed");
                 let keys: Vec<&str> = fresh.keys().map(String::as_str).collect();
                 assert_eq!(keys, [CERTIFICATE, KEY], "the authority and the key stay");
                 let mut content = content;
                 content.extend(fresh);
                 let again = check(&content, after, NOW + later).expect("usable");
-                assert_eq!(again, Verdict::Complete);
+                assert_eq!(again, SecretState::Complete);
                 reason
             }
         }
@@ -293,7 +297,7 @@ mod tests {
         let mut content = create(&year, NOW).expect("created");
         content.remove(AUTHORITY_KEY);
         let soon = check(&content, &year, NOW + DAY * 300).expect("usable");
-        assert_eq!(soon, Verdict::Complete);
+        assert_eq!(soon, SecretState::Complete);
         let error = check(&content, &year, NOW + DAY * 361).expect_err("expired");
         assert!(format!("{error:#}").contains("ca.key"), "{error:#}");
     }

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_refused() {
+    fn other_bytes_are_rejected() {
         for bad in [
             &b"h"[..],
             b"h\0\0\0\x01a\0\x01x\0\x01\0\0",

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_refused() {
+    fn other_bytes_are_rejected() {
         let good = b"s\0\0\0\x01\x01\x80\0\0\0\0\0\0\0\0\0\0\0a\0\x01";
         decode(Kind::Created, good).expect("well formed");
         let mut continued_as_new = good.to_vec();
@@ -215,8 +215,8 @@ mod tests {
             &[good, &b"x"[..]].concat(),
             &continued_as_new,
         ] {
-            let refused = decode(Kind::Created, bad);
-            assert_eq!(refused, Err(Corrupt::MalformedKey("index")), "{bad:?}");
+            let rejected = decode(Kind::Created, bad);
+            assert_eq!(rejected, Err(Corrupt::MalformedKey("index")), "{bad:?}");
         }
         assert!(decode(Kind::Finished, good).is_err(), "another kind");
     }

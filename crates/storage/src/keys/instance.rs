@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_refused() {
+    fn other_bytes_are_rejected() {
         for bad in [
             &b""[..],
             b"i",

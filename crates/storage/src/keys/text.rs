@@ -104,13 +104,13 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_taken_or_refused(bytes in any::<Vec<u8>>()) {
+        fn any_bytes_are_taken_or_rejected(bytes in any::<Vec<u8>>()) {
             let _ = take(&mut &bytes[..], "test");
         }
     }
 
     #[test]
-    fn a_text_without_an_end_is_refused() {
+    fn a_text_without_an_end_is_rejected() {
         for bad in [&b""[..], b"a", b"a\0", b"a\0\x02", b"\xC3\0\x01"] {
             assert_eq!(
                 take(&mut &bad[..], "test"),

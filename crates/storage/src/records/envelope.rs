@@ -8,7 +8,7 @@ use super::Corrupt;
 /// A protobuf message.
 const PROTOBUF: u8 = 1;
 
-/// The same, for the row of a partition that follows the rules of release 0.3. Earlier releases refuse this format. They
+/// The same, for the row of a partition that follows the rules of release 0.3. Earlier releases reject this format. They
 /// would ignore the new fields of its records, and lose what is in the rows of lists.
 const PROTOBUF_SINCE_0_3: u8 = 2;
 
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_without_a_known_version_is_refused() {
+    fn a_value_without_a_known_version_is_rejected() {
         assert_eq!(open_position(&[]), Err(Corrupt::Empty));
         assert_eq!(open_position(&[3, 8, 1]), Err(Corrupt::UnknownVersion(3)));
         assert!(matches!(open_position(&[1, 8]), Err(Corrupt::Malformed(_))));

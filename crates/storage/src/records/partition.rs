@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn levels_keep_their_numbers_and_unknown_ones_are_refused() {
+    fn levels_keep_their_numbers_and_unknown_ones_are_rejected() {
         for (known, number) in [
             (FeatureLevel::V0_2, wire::FeatureLevel::V02),
             (FeatureLevel::V0_3, wire::FeatureLevel::V03),

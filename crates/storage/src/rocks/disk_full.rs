@@ -88,7 +88,7 @@ impl Room {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Returns whether RocksDB refuses all writes although there is free space again.
+    /// Returns whether RocksDB rejects all writes although there is free space again.
     pub(super) fn must_reopen(&self) -> bool {
         self.must_reopen.load(Ordering::Relaxed)
     }

@@ -27,7 +27,7 @@ const FILE_BYTES: usize = 16 << 20;
 
 /// Collects the rows of another node's replica.
 pub(super) struct RocksStaged {
-    place: Place,
+    place: StagingDir,
     files: Vec<PathBuf>,
     /// The rows of the next file.
     waiting: RowBatch,
@@ -35,12 +35,12 @@ pub(super) struct RocksStaged {
 
 /// The complete rows of another node's replica.
 struct RocksComplete {
-    place: Place,
+    place: StagingDir,
     files: Vec<PathBuf>,
 }
 
 /// A directory for files, which is removed when this is dropped.
-struct Place {
+struct StagingDir {
     database: Arc<Database>,
     partition: PartitionId,
     dir: PathBuf,
@@ -69,7 +69,7 @@ impl RocksStaged {
             .join(DIRECTORY)
             .join(format!("p{partition}-{number}"));
         std::fs::create_dir_all(&dir).map_err(|error| fault(dir.display(), error))?;
-        let place = Place {
+        let place = StagingDir {
             database,
             partition,
             dir,
@@ -155,7 +155,7 @@ impl Database {
     }
 }
 
-impl Drop for Place {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         // Errors are ignored, because opening the database removes all files here.
         drop(std::fs::remove_dir_all(&self.dir));

@@ -3,7 +3,7 @@
 use longhaul_engine::key::InstanceKey;
 use longhaul_engine::tables::TableFault;
 
-use super::cache::Residents;
+use super::cache::RecordCache;
 use super::record::Record;
 use crate::fault::fault;
 use crate::keys::{self, Kind};
@@ -12,18 +12,18 @@ use crate::rows::Rows;
 /// Returns up to `limit` keys of active instances and entities after `after`, in order.
 pub(super) fn page(
     rows: &dyn Rows,
-    residents: &mut Residents,
+    record_cache: &mut RecordCache,
     after: Option<&InstanceKey>,
     limit: usize,
 ) -> Result<Vec<InstanceKey>, TableFault> {
-    let unwritten = residents.unwritten().to_vec();
+    let unwritten = record_cache.unwritten().to_vec();
     let begin = match after {
-        Some(after) => unwritten.partition_point(|place| residents.key(*place) <= after),
+        Some(after) => unwritten.partition_point(|place| record_cache.key(*place) <= after),
         None => 0,
     };
     let mut unwritten = unwritten[begin..]
         .iter()
-        .map(|place| residents.change(*place))
+        .map(|place| record_cache.change(*place))
         .peekable();
     let mut found = Vec::new();
     let mut marker = after.map(|after| keys::instance::encode(Kind::Active, after));

@@ -1,6 +1,6 @@
 //! The cache of instances and entities.
 //!
-//! Each record has a slot, whose index is its [`Place`]. Lists of changed records are therefore lists of numbers. A
+//! Each record has a slot, whose index is its [`CacheSlot`]. Lists of changed records are therefore lists of numbers. A
 //! decoded record takes several times the memory of its encoding, so records that are not in use stay in memory only as
 //! they are in their rows.
 //! Results never depend on the order of the hash map, only on keys and on the order in which slots were filled.
@@ -21,31 +21,31 @@ use super::record::{Derived, Record};
 
 /// Index of a record's slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place(u32);
+pub(super) struct CacheSlot(u32);
 
 /// The records in memory.
-pub(super) struct Residents {
-    places: HashMap<InstanceKey, Place>,
+pub(super) struct RecordCache {
+    places: HashMap<InstanceKey, CacheSlot>,
     slots: Vec<Option<Slot>>,
-    free: Vec<Place>,
-    /// The last result of [`Residents::find_again`]. The slot may have been vacated or reused since.
-    last_found: Place,
+    free: Vec<CacheSlot>,
+    /// The last result of [`RecordCache::find_again`]. The slot may have been vacated or reused since.
+    last_found: CacheSlot,
     /// Counts checkpoints, from 1.
     generation: u64,
     /// Slots changed in this generation, each once, in order of their first change.
-    dirty: Vec<Place>,
+    dirty: Vec<CacheSlot>,
     /// Size of their records before the changes.
     dirty_bytes: usize,
     /// Slots that are frozen and not written yet.
-    frozen: Vec<Place>,
+    frozen: Vec<CacheSlot>,
     /// Slots changed since they were last written, sorted by key. Built on demand; `None` after a change.
-    unwritten: Option<Vec<Place>>,
+    unwritten: Option<Vec<CacheSlot>>,
     /// The unwritten changes in the last query snapshot.
     seen: Unwritten,
     /// Slots changed in this generation since the last query snapshot, each once.
-    unseen: Vec<Place>,
+    unseen: Vec<CacheSlot>,
     /// Slots whose records are decoded although their rows are up to date.
-    decoded: Vec<Place>,
+    decoded: Vec<CacheSlot>,
     bytes: usize,
     bytes_max: usize,
     /// Index of the slot from which the search for records to evict continues, as in the CLOCK algorithm.
@@ -66,13 +66,13 @@ struct Slot {
     is_outline: bool,
     /// Generation of the last change, or [`WRITTEN`].
     changed: u64,
-    /// Whether it is in [`Residents::unseen`].
+    /// Whether it is in [`RecordCache::unseen`].
     is_unseen: bool,
     /// Determines the derived rows that the key has as soon as the frozen changes are written; `None` if it has no rows.
     stored: Option<Derived>,
     /// Estimated size in memory.
     bytes: usize,
-    /// Whether it was used since [`Residents::hand`] last passed it.
+    /// Whether it was used since [`RecordCache::hand`] last passed it.
     recent: bool,
     /// Whether it was used since the last checkpoint was completed.
     in_use: bool,
@@ -80,14 +80,14 @@ struct Slot {
 
 /// A record as it is in memory; cheap to clone.
 #[derive(Clone)]
-pub(super) enum Resident {
+pub(super) enum CachedRecord {
     Decoded(Record),
     Encoded(Bytes),
 }
 
 /// A changed record as of the freeze.
 pub(super) struct FrozenRecord {
-    pub(super) place: Place,
+    pub(super) place: CacheSlot,
     pub(super) key: InstanceKey,
     /// `None` if it was removed.
     pub(super) record: Option<Record>,
@@ -103,7 +103,7 @@ pub(super) struct FrozenRecord {
 
 /// A record that was written as a row.
 pub(super) struct WrittenRecord {
-    pub(super) place: Place,
+    pub(super) place: CacheSlot,
     /// The content of the row, and the record decoded from it; `None` if it was removed.
     pub(super) stored: Option<(Bytes, Record)>,
 }
@@ -112,7 +112,8 @@ pub(super) struct WrittenRecord {
 const WRITTEN: u64 = 0;
 
 /// Memory that a record takes besides its payload and its structure: slot, map entry and allocations.
-const OVERHEAD_BYTES: usize = size_of::<Option<Slot>>() + size_of::<(InstanceKey, Place)>() + 128;
+const OVERHEAD_BYTES: usize =
+    size_of::<Option<Slot>>() + size_of::<(InstanceKey, CacheSlot)>() + 128;
 
 /// If the memory limit is exceeded, one part in this many of it is freed, so that not every checkpoint has to evict
 /// records.
@@ -121,7 +122,7 @@ const FREED_PART: usize = 8;
 /// Instances that have just ended stay in memory only while the cache is below this size, however high its limit is.
 const KEEP_ENDED_BELOW: usize = 8 << 20;
 
-impl Resident {
+impl CachedRecord {
     /// Returns the record, decoded if necessary.
     pub(super) fn into_record(self, key: &InstanceKey) -> Result<Record, TableFault> {
         match self {
@@ -142,19 +143,19 @@ impl Slot {
         self.encoded.as_ref().filter(|_| self.changed == WRITTEN)
     }
 
-    fn resident(&self) -> Option<Resident> {
-        let decoded = self.record.clone().map(Resident::Decoded);
-        decoded.or_else(|| self.current_encoding().cloned().map(Resident::Encoded))
+    fn resident(&self) -> Option<CachedRecord> {
+        let decoded = self.record.clone().map(CachedRecord::Decoded);
+        decoded.or_else(|| self.current_encoding().cloned().map(CachedRecord::Encoded))
     }
 }
 
-impl Residents {
+impl RecordCache {
     pub(super) fn new(bytes_max: usize, has_all: bool) -> Self {
         Self {
             places: HashMap::default(),
             slots: Vec::new(),
             free: Vec::new(),
-            last_found: Place(0),
+            last_found: CacheSlot(0),
             generation: WRITTEN + 1,
             dirty: Vec::new(),
             dirty_bytes: 0,
@@ -196,12 +197,12 @@ impl Residents {
         self.has_all
     }
 
-    pub(super) fn find(&self, key: &InstanceKey) -> Option<Place> {
+    pub(super) fn find(&self, key: &InstanceKey) -> Option<CacheSlot> {
         self.places.get(key).copied()
     }
 
     /// Does the same without hashing if the key is that of the last call. A command asks for the same record many times.
-    pub(super) fn find_again(&mut self, key: &InstanceKey) -> Option<Place> {
+    pub(super) fn find_again(&mut self, key: &InstanceKey) -> Option<CacheSlot> {
         let last = self.slots.get(self.last_found.0 as usize);
         if !matches!(last, Some(Some(slot)) if slot.key == *key) {
             self.last_found = self.find(key)?;
@@ -209,7 +210,7 @@ impl Residents {
         Some(self.last_found)
     }
 
-    pub(super) fn get(&mut self, place: Place) -> Option<&Record> {
+    pub(super) fn get(&mut self, place: CacheSlot) -> Option<&Record> {
         self.decode(place);
         let slot = self.slot(place);
         slot.recent = true;
@@ -218,7 +219,7 @@ impl Residents {
     }
 
     /// Returns a record that may be changed. If a checkpoint or a query snapshot shares it, it is copied first.
-    pub(super) fn get_mut(&mut self, place: Place) -> Option<&mut Record> {
+    pub(super) fn get_mut(&mut self, place: CacheSlot) -> Option<&mut Record> {
         self.decode(place);
         self.slot(place).record.as_ref()?;
         self.touch(place);
@@ -226,7 +227,7 @@ impl Residents {
     }
 
     /// Puts a record in the place of its key, or in a new one if neither memory nor the rows have a record.
-    pub(super) fn put(&mut self, place: Option<Place>, key: InstanceKey, record: Record) {
+    pub(super) fn put(&mut self, place: Option<CacheSlot>, key: InstanceKey, record: Record) {
         let place = match place {
             Some(place) => place,
             None => self.fill(Slot {
@@ -246,13 +247,13 @@ impl Residents {
         self.slot(place).record = Some(record);
     }
 
-    pub(super) fn remove(&mut self, place: Place) {
+    pub(super) fn remove(&mut self, place: CacheSlot) {
         self.touch(place);
         self.slot(place).record = None;
     }
 
     /// Adds a record that was decoded from its row.
-    pub(super) fn load(&mut self, key: InstanceKey, encoded: Bytes, record: Record) -> Place {
+    pub(super) fn load(&mut self, key: InstanceKey, encoded: Bytes, record: Record) -> CacheSlot {
         self.make_room();
         let place = self.fill(Slot {
             key,
@@ -354,14 +355,14 @@ impl Residents {
 
     /// Decodes a record of which only the encoding is in memory.
     #[inline]
-    fn decode(&mut self, place: Place) {
+    fn decode(&mut self, place: CacheSlot) {
         if self.filled(place).record.is_none() {
             self.decode_row(place);
         }
     }
 
     #[cold]
-    fn decode_row(&mut self, place: Place) {
+    fn decode_row(&mut self, place: CacheSlot) {
         let slot = self.slot(place);
         let Some(encoded) = slot.current_encoding() else {
             return;
@@ -385,7 +386,10 @@ impl Residents {
     }
 
     /// Keeps only the encoding of the written records that `chosen` picks. Returns the decoded records.
-    fn drop_decoded(&mut self, mut chosen: impl FnMut(Place, &mut Slot) -> bool) -> Vec<Record> {
+    fn drop_decoded(
+        &mut self,
+        mut chosen: impl FnMut(CacheSlot, &mut Slot) -> bool,
+    ) -> Vec<Record> {
         let mut dropped = Vec::new();
         let (slots, bytes) = (&mut self.slots, &mut self.bytes);
         self.decoded.retain(|place| {
@@ -414,7 +418,7 @@ impl Residents {
     }
 
     /// Returns the places of all records that have changed since they were last written, sorted by key.
-    pub(super) fn unwritten(&mut self) -> &[Place] {
+    pub(super) fn unwritten(&mut self) -> &[CacheSlot] {
         if self.unwritten.is_none() {
             let mut places = [&self.frozen[..], &self.dirty[..]].concat();
             places.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
@@ -454,23 +458,23 @@ impl Residents {
     }
 
     /// Returns the key of a slot.
-    pub(super) fn key(&self, place: Place) -> &InstanceKey {
+    pub(super) fn key(&self, place: CacheSlot) -> &InstanceKey {
         &self.filled(place).key
     }
 
     /// Returns key and record of an unwritten change; `None` if the record was removed.
-    pub(super) fn change(&self, place: Place) -> (&InstanceKey, Option<&Record>) {
+    pub(super) fn change(&self, place: CacheSlot) -> (&InstanceKey, Option<&Record>) {
         let slot = self.filled(place);
         (&slot.key, slot.record.as_ref())
     }
 
     /// Returns the record of a slot without counting this as a use; `None` if it was removed.
-    pub(super) fn peek(&self, place: Place) -> Option<Resident> {
+    pub(super) fn peek(&self, place: CacheSlot) -> Option<CachedRecord> {
         self.filled(place).resident()
     }
 
     /// Returns the status of an instance that clients see; `None` if it was removed, and for entities.
-    pub(super) fn status(&self, place: Place) -> Option<Status> {
+    pub(super) fn status(&self, place: CacheSlot) -> Option<Status> {
         let slot = self.filled(place);
         match &slot.record {
             Some(record) => record.status(),
@@ -479,30 +483,30 @@ impl Residents {
     }
 
     /// Returns a record if it is decoded, as all are that have changed since the last checkpoint.
-    pub(super) fn decoded(&self, place: Place) -> Option<&Record> {
+    pub(super) fn decoded(&self, place: CacheSlot) -> Option<&Record> {
         self.filled(place).record.as_ref()
     }
 
     /// Returns all records in memory, in no particular order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&InstanceKey, Option<Resident>)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&InstanceKey, Option<CachedRecord>)> {
         let slots = self.slots.iter().flatten();
         slots.map(|slot| (&slot.key, slot.resident()))
     }
 
-    fn filled(&self, place: Place) -> &Slot {
+    fn filled(&self, place: CacheSlot) -> &Slot {
         self.slots[place.0 as usize]
             .as_ref()
             .expect("a place is a filled slot")
     }
 
-    fn slot(&mut self, place: Place) -> &mut Slot {
+    fn slot(&mut self, place: CacheSlot) -> &mut Slot {
         self.slots[place.0 as usize]
             .as_mut()
             .expect("a place is a filled slot")
     }
 
     /// Marks a slot as used and changed.
-    fn touch(&mut self, place: Place) {
+    fn touch(&mut self, place: CacheSlot) {
         let generation = self.generation;
         let slot = self.slot(place);
         slot.recent = true;
@@ -520,7 +524,7 @@ impl Residents {
         }
     }
 
-    fn fill(&mut self, slot: Slot) -> Place {
+    fn fill(&mut self, slot: Slot) -> CacheSlot {
         let key = slot.key.clone();
         self.bytes += slot.bytes;
         let place = match self.free.pop() {
@@ -531,14 +535,14 @@ impl Residents {
             None => {
                 let next = u32::try_from(self.slots.len()).expect("memory ends long before");
                 self.slots.push(Some(slot));
-                Place(next)
+                CacheSlot(next)
             }
         };
         self.places.insert(key, place);
         place
     }
 
-    fn vacate(&mut self, place: Place) {
+    fn vacate(&mut self, place: CacheSlot) {
         let slot = self.slots[place.0 as usize]
             .take()
             .expect("a place is a filled slot");
@@ -549,7 +553,7 @@ impl Residents {
 
     /// Evicts instances that have just ended and been written unless the cache is small, because they are rarely needed
     /// again. Live instances then stay in memory, and new ones reuse memory that is still in the processor's cache.
-    fn let_go(&mut self, ended: &[Place]) {
+    fn let_go(&mut self, ended: &[CacheSlot]) {
         for place in ended {
             if self.bytes <= self.goal().min(KEEP_ENDED_BELOW) {
                 return;
@@ -591,7 +595,7 @@ impl Residents {
                 continue;
             };
             if slot.changed == WRITTEN && chosen(slot) {
-                let place = Place(u32::try_from(self.hand).expect("places are 32 bits"));
+                let place = CacheSlot(u32::try_from(self.hand).expect("places are 32 bits"));
                 self.vacate(place);
                 self.has_all = false;
             }

@@ -77,7 +77,7 @@ impl PartitionTables {
             instance_counts: Some(self.counts().clone()),
             ..self.row.clone()
         };
-        let (generation, records) = self.residents.freeze();
+        let (generation, records) = self.record_cache.freeze();
         Some(Checkpoint {
             rows: Arc::clone(&self.rows),
             changes: self.changes.clone(),
@@ -113,7 +113,7 @@ impl PartitionTables {
     /// on the thread that wrote the checkpoint.
     pub fn complete(&mut self, written: Written) -> Replaced {
         self.checkpointing = false;
-        self.counters.end_change(&self.residents);
+        self.counters.end_change(&self.record_cache);
         self.outbox.complete();
         let Written {
             generation,
@@ -127,7 +127,7 @@ impl PartitionTables {
         Replaced {
             _runs: self.runs.complete(),
             _lists: self.lists.complete(),
-            _records: self.residents.complete(generation, records),
+            _records: self.record_cache.complete(generation, records),
         }
     }
 

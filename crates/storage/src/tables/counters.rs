@@ -13,7 +13,7 @@ use longhaul_engine::tables::TableFault;
 use longhaul_types::HubId;
 
 use super::PartitionTables;
-use super::cache::{Place, Residents};
+use super::cache::{CacheSlot, RecordCache};
 use super::running::RunningNames;
 use crate::fault::fault;
 use crate::keys::{self, Kind};
@@ -26,7 +26,7 @@ pub(super) struct Counters {
     pub(super) names: RunningNames,
     /// The instance that the engine changes at the moment, and the status and name as which it is counted. The new ones are
     /// known at the next access to the tables, because the engine cannot hold the reference to the instance any longer.
-    changing: Option<(Place, Status, Option<Arc<str>>)>,
+    changing: Option<(CacheSlot, Status, Option<Arc<str>>)>,
 }
 
 impl Counters {
@@ -55,30 +55,36 @@ impl Counters {
     }
 
     /// Must be called before the engine gets a record for changing it.
-    pub(super) fn begin_change(&mut self, place: Place, residents: &mut Residents) {
+    pub(super) fn begin_change(&mut self, place: CacheSlot, record_cache: &mut RecordCache) {
         if matches!(self.changing, Some((changing, ..)) if changing == place) {
             return;
         }
-        self.end_change(residents);
-        let name = self.name_at(place, residents);
-        self.changing = residents.status(place).map(|status| (place, status, name));
+        self.end_change(record_cache);
+        let name = self.name_at(place, record_cache);
+        self.changing = record_cache
+            .status(place)
+            .map(|status| (place, status, name));
     }
 
     /// Returns the name under which a record in memory is counted as running.
-    pub(super) fn name_at(&self, place: Place, residents: &mut Residents) -> Option<Arc<str>> {
-        if residents.status(place)?.is_terminal() || !self.names.is_counting() {
+    pub(super) fn name_at(
+        &self,
+        place: CacheSlot,
+        record_cache: &mut RecordCache,
+    ) -> Option<Arc<str>> {
+        if record_cache.status(place)?.is_terminal() || !self.names.is_counting() {
             return None;
         }
-        Some(residents.get(place)?.as_instance()?.name.clone())
+        Some(record_cache.get(place)?.as_instance()?.name.clone())
     }
 
     /// Counts the instance that the engine has changed last. Must be called before the counts are read, and before the
     /// record is replaced, removed or moved to another place.
-    pub(super) fn end_change(&mut self, residents: &Residents) {
+    pub(super) fn end_change(&mut self, record_cache: &RecordCache) {
         if let Some((place, before, name)) = self.changing.take() {
-            let key = residents.key(place);
-            self.replace(key.hub, Some(before), residents.status(place));
-            let after = self.names.name_of(residents.decoded(place));
+            let key = record_cache.key(place);
+            self.replace(key.hub, Some(before), record_cache.status(place));
+            let after = self.names.name_of(record_cache.decoded(place));
             self.names.replace(key.hub, name, after);
         }
     }
@@ -98,15 +104,15 @@ impl PartitionTables {
 
     /// Returns the current counts of all hubs.
     pub(super) fn counts(&mut self) -> &InstanceCounts {
-        self.counters.end_change(&self.residents);
+        self.counters.end_change(&self.record_cache);
         &self.counters.counts
     }
 
     /// Compares the counters with the records in memory and in the rows. Walks the whole index.
     pub(super) fn verify_counts(&mut self) -> Result<(), TableFault> {
-        let residents = &self.residents;
-        let mut found = count_indexed(&*self.rows, |key| residents.find(key).is_none())?;
-        for (key, resident) in residents.iter() {
+        let record_cache = &self.record_cache;
+        let mut found = count_indexed(&*self.rows, |key| record_cache.find(key).is_none())?;
+        for (key, resident) in record_cache.iter() {
             let record = resident.map(|it| it.into_record(key)).transpose()?;
             if let Some(status) = record.and_then(|record| record.status()) {
                 found.add(key.hub, status, 1);

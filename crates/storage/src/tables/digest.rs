@@ -6,7 +6,7 @@ use longhaul_engine::tables::{TableFault, Tables};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::PartitionTables;
-use super::cache::Resident;
+use super::cache::CachedRecord;
 use crate::fault::fault;
 use crate::keys::{self, Kind};
 use crate::records;
@@ -43,18 +43,18 @@ impl PartitionTables {
     }
 
     fn digest_records(&self, digest: &mut Digest) -> Result<(), TableFault> {
-        for (key, resident) in self.residents.iter() {
+        for (key, resident) in self.record_cache.iter() {
             let Some(resident) = resident else { continue };
             digest.add(&keys::instance::record(key), |out| match resident {
-                Resident::Decoded(record) => out.extend_from_slice(&record.encode()),
-                Resident::Encoded(encoded) => out.extend_from_slice(&encoded),
+                CachedRecord::Decoded(record) => out.extend_from_slice(&record.encode()),
+                CachedRecord::Encoded(encoded) => out.extend_from_slice(&encoded),
             });
         }
         for kind in [Kind::Entity, Kind::Instance] {
             self.for_each_row(kind, |(key, record)| {
                 let decoded = keys::instance::decode(kind, key);
                 let decoded = decoded.map_err(|corrupt| fault("instance", corrupt))?;
-                if self.residents.find(&decoded).is_none() {
+                if self.record_cache.find(&decoded).is_none() {
                     digest.add(key, |out| out.extend_from_slice(record));
                 }
                 Ok(())

@@ -23,8 +23,8 @@ impl PartitionTables {
         &mut self,
         key: &InstanceKey,
     ) -> Result<Option<&Record>, TableFault> {
-        if self.residents.has_all()
-            || self.residents.find_again(key).is_some()
+        if self.record_cache.has_all()
+            || self.record_cache.find_again(key).is_some()
             || self.prefetched.contains_key(key)
         {
             return self.record(key);
@@ -60,7 +60,7 @@ impl PartitionTables {
     /// Moves a record's outline into the cache, if it has been read. The caller must remove the record immediately.
     pub(super) fn load_outline_for_removal(&mut self, key: &InstanceKey) {
         if let Some(outline) = self.outline.take_if(|it| it.key == *key) {
-            self.residents
+            self.record_cache
                 .load_outline(outline.key, outline.encoded, outline.record);
         }
     }

@@ -63,15 +63,15 @@ impl PartitionTables {
 
     fn needed_to_delete(&mut self, key: &InstanceKey, needs_payloads: bool) -> Option<Needed> {
         let needs_history = self.purge_reads_payloads(key.hub);
-        match self.residents.find(key) {
+        match self.record_cache.find(key) {
             Some(place) if needs_history => {
-                let mut runs = sealed_runs(key, self.residents.get(place)?);
+                let mut runs = sealed_runs(key, self.record_cache.get(place)?);
                 // The stored version of a changed run is stale.
                 runs.retain(|run| !self.runs.is_changed(run));
                 (!runs.is_empty()).then_some(Needed::History(runs))
             }
             Some(_) => None,
-            None if self.residents.has_all() => None,
+            None if self.record_cache.has_all() => None,
             None if needs_history => Some(Needed::RecordAndHistory),
             None if needs_payloads => Some(Needed::Record),
             None => Some(Needed::Outline),

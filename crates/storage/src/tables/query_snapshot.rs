@@ -78,7 +78,7 @@ impl PartitionTables {
     pub fn query_snapshot(&mut self) -> Result<QuerySnapshot, TableFault> {
         Ok(QuerySnapshot {
             rows: self.rows.view()?,
-            unwritten: self.residents.look(),
+            unwritten: self.record_cache.look(),
             runs: self.runs.unwritten(),
             layers: OnceLock::new(),
         })

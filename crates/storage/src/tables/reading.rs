@@ -7,7 +7,7 @@ use longhaul_engine::tables::TableFault;
 use longhaul_engine::view::InstanceView;
 
 use super::PartitionTables;
-use super::cache::Resident;
+use super::cache::CachedRecord;
 use super::record::Record;
 use crate::keys;
 use crate::rows::Rows;
@@ -21,7 +21,7 @@ pub struct Reading {
 }
 
 enum Source {
-    Memory(Option<Resident>),
+    Memory(Option<CachedRecord>),
     Rows(Arc<dyn Rows>),
 }
 
@@ -31,9 +31,9 @@ impl PartitionTables {
     ///
     /// The read includes all entries applied before this call, because a record that is not in memory has been written.
     pub fn read(&self, key: &InstanceKey) -> Reading {
-        let source = match self.residents.find(key) {
-            Some(place) => Source::Memory(self.residents.peek(place)),
-            None if self.residents.has_all() => Source::Memory(None),
+        let source = match self.record_cache.find(key) {
+            Some(place) => Source::Memory(self.record_cache.peek(place)),
+            None if self.record_cache.has_all() => Source::Memory(None),
             None => Source::Rows(Arc::clone(&self.rows)),
         };
         Reading {

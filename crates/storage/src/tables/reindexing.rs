@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use longhaul_engine::{InstanceKey, Status};
 
-use super::cache::Residents;
+use super::cache::RecordCache;
 use super::record::Record;
 
 /// Approximate memory that a checkpoint needs for one such row.
@@ -52,9 +52,11 @@ impl Reindexing {
     }
 
     /// Counts the changes of a log entry.
-    pub(super) fn end_entry(&mut self, residents: &Residents) {
+    pub(super) fn end_entry(&mut self, record_cache: &RecordCache) {
         while let Some((key, before)) = self.changing.pop_first() {
-            let after = residents.find(&key).and_then(|it| residents.decoded(it));
+            let after = record_cache
+                .find(&key)
+                .and_then(|it| record_cache.decoded(it));
             self.rows += before.rows_changed_by(after.map(Spilled::of).unwrap_or_default());
         }
     }

@@ -135,7 +135,7 @@ impl PartitionTables {
         if !is_complete || self.counters.names.is_counting {
             return Ok(());
         }
-        self.counters.end_change(&self.residents);
+        self.counters.end_change(&self.record_cache);
         let view = self.rows.view()?;
         let mut names = RunningNames {
             is_counting: true,
@@ -150,8 +150,8 @@ impl PartitionTables {
                     .add(class.name, rows);
             }
         }
-        for place in self.residents.unwritten().to_vec() {
-            let (key, record) = self.residents.change(place);
+        for place in self.record_cache.unwritten().to_vec() {
+            let (key, record) = self.record_cache.change(place);
             let before = names.name_of(read_record(&*view, key)?.as_ref());
             names.replace(key.hub, before, names.name_of(record));
         }

@@ -50,8 +50,8 @@ impl PartitionTables {
 
     /// Returns the instances and entities with changes that no completed checkpoint has.
     pub fn unwritten_keys(&mut self) -> BTreeSet<InstanceKey> {
-        let places = self.residents.unwritten().to_vec();
-        let records = places.into_iter().map(|it| self.residents.key(it));
+        let places = self.record_cache.unwritten().to_vec();
+        let records = places.into_iter().map(|it| self.record_cache.key(it));
         let lists = self
             .lists
             .changed()
@@ -68,7 +68,7 @@ impl PartitionTables {
         let Some(new) = self.record(key)?.filter(|it| it.is_active()).cloned() else {
             return Ok(Vec::new());
         };
-        let entries = if self.residents.is_unwritten(key) {
+        let entries = if self.record_cache.is_unwritten(key) {
             let old = read_record(&*self.rows.view()?, key)?;
             new.as_owner()
                 .entries(key, old.as_ref().map(Record::as_owner))

@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_stream_is_refused(at in any::<prop::sample::Index>(), bit in 0..8_u32) {
+    fn a_damaged_stream_is_rejected(at in any::<prop::sample::Index>(), bit in 0..8_u32) {
         let (store, _) = source(&[b"value".to_vec(), Vec::new()]);
         let mut stream = stream(&store);
         let at = at.index(stream.len());
@@ -164,35 +164,35 @@ fn staged_files_are_removed_when_the_transfer_is_dropped() {
 }
 
 #[test]
-fn what_is_not_a_state_of_the_partition_is_refused() {
+fn what_is_not_a_state_of_the_partition_is_rejected() {
     let (store, content) = source(&[b"value".to_vec()]);
     let whole = stream(&store);
-    let refused = |stream: &[u8], partition, reason: &str| {
-        let refused = received(stream, partition).expect_err(reason);
-        assert!(refused.to_string().contains(reason), "{refused}");
+    let rejected = |stream: &[u8], partition, reason: &str| {
+        let rejected = received(stream, partition).expect_err(reason);
+        assert!(rejected.to_string().contains(reason), "{rejected}");
     };
-    refused(&whole, PartitionId(1), "not of this partition");
-    refused(&whole[..whole.len() - 1], PARTITION, "its end is missing");
-    refused(&[], PARTITION, "its end is missing");
-    refused(
+    rejected(&whole, PartitionId(1), "not of this partition");
+    rejected(&whole[..whole.len() - 1], PARTITION, "its end is missing");
+    rejected(&[], PARTITION, "its end is missing");
+    rejected(
         &[&whole[..], &[0]].concat(),
         PARTITION,
         "there is data after its end",
     );
-    refused(&[2], PARTITION, "format is 2");
+    rejected(&[2], PARTITION, "format is 2");
     let too_long = [&[FORMAT][..], &[0xfe, 0xff, 0xff, 0xff], &[0; 4]].concat();
-    refused(&too_long, PARTITION, "too long");
+    rejected(&too_long, PARTITION, "too long");
 
     let row = &content[0].1[..];
     assert!(received(&made(&[(b"a", row), (b"i", b"1")]), PARTITION).is_ok());
-    refused(&made(&[(b"i", b"1")]), PARTITION, "not of this partition");
+    rejected(&made(&[(b"i", b"1")]), PARTITION, "not of this partition");
     for disorder in [
         [(&b"a"[..], row), (b"i", b"1"), (b"b", b"2")],
         [(b"a", row), (b"i", b"1"), (b"i", b"2")],
     ] {
-        refused(&made(&disorder), PARTITION, "not in order");
+        rejected(&made(&disorder), PARTITION, "not in order");
     }
-    refused(&made(&[(b"a", b"no row")]), PARTITION, "partition row");
+    rejected(&made(&[(b"a", b"no row")]), PARTITION, "partition row");
 }
 
 #[test]

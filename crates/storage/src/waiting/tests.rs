@@ -11,7 +11,7 @@ use longhaul_engine::instance::{Activity, Timer};
 use longhaul_engine::lists::map;
 use longhaul_engine::message::Creation;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{
     Command, Effect, InstanceKey, Status, Tables, apply, dispatch, outstanding, split,
 };
@@ -249,12 +249,12 @@ impl World {
             _ => None,
         });
         let ids = self.numbers as i32 * 1_000..;
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: ids
                 .zip(actions)
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let turn = decide(&turn.context, answer, self.now, &mut || {
             ExecutionId::new(self.numbers.to_string())

@@ -27,7 +27,7 @@ where
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = TracedAnswer<S::Future>;
+    type Future = TracedResponse<S::Future>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.0.poll_ready(cx)
@@ -36,7 +36,7 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let listening = tracing::span_enabled!(target: span_targets::CALL, Level::TRACE);
         let span = listening.then(|| span_of(request.uri().path(), request.headers()));
-        TracedAnswer {
+        TracedResponse {
             answer: self.0.call(request),
             span,
         }
@@ -44,12 +44,12 @@ where
 }
 
 /// The future of a response, with the span of its call.
-pub struct TracedAnswer<F> {
+pub struct TracedResponse<F> {
     answer: F,
     span: Option<Span>,
 }
 
-impl<F> Future for TracedAnswer<F>
+impl<F> Future for TracedResponse<F>
 where
     F: Future<Output = Result<Response<Body>, Infallible>> + Unpin,
 {

@@ -120,7 +120,7 @@ fn call_is_a_span_with_its_code_linked_to_its_callers_contexts() {
 }
 
 #[test]
-fn faults_are_errors_and_refusals_are_not() {
+fn faults_are_errors_and_rejections_are_not() {
     for (path, code, status) in [
         ("/Hub/Missing", "5", SpanStatus::Unset),
         ("/Hub/Broken", "13", SpanStatus::error("")),

@@ -58,12 +58,12 @@ struct Inode {
     content: Vec<u8>,
     durable: Vec<u8>,
     /// The changes that are not in `durable`, in order.
-    changes: Vec<(Change, Fate)>,
+    changes: Vec<(Change, Durability)>,
 }
 
 /// Whether a change survives a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Durability {
     /// It may survive.
     Unsynced,
     /// Its sync failed: it may survive, but no later sync writes it.
@@ -309,21 +309,21 @@ impl Disk {
 impl Inode {
     fn change(&mut self, change: Change) {
         change.apply(&mut self.content, |_| true);
-        self.changes.push((change, Fate::Unsynced));
+        self.changes.push((change, Durability::Unsynced));
     }
 
-    fn sync(&mut self, outcome: Fate) {
+    fn sync(&mut self, outcome: Durability) {
         for (_, fate) in self
             .changes
             .iter_mut()
-            .filter(|(_, fate)| *fate == Fate::Unsynced)
+            .filter(|(_, fate)| *fate == Durability::Unsynced)
         {
             *fate = outcome;
         }
         let settled = self
             .changes
             .iter()
-            .take_while(|(_, fate)| *fate == Fate::Synced)
+            .take_while(|(_, fate)| *fate == Durability::Synced)
             .count();
         for (change, _) in self.changes.drain(..settled) {
             change.apply(&mut self.durable, |_| true);
@@ -334,7 +334,7 @@ impl Inode {
     fn forget(&mut self) {
         self.content = self.durable.clone();
         for (change, fate) in &self.changes {
-            if *fate != Fate::Forsaken {
+            if *fate != Durability::Forsaken {
                 change.apply(&mut self.content, |_| true);
             }
         }
@@ -345,7 +345,7 @@ impl Inode {
         let luck = dice.below(4);
         for (change, fate) in self.changes.drain(..) {
             change.apply(&mut self.durable, |_| match luck {
-                _ if fate == Fate::Synced => true,
+                _ if fate == Durability::Synced => true,
                 0 => false,
                 1 => true,
                 _ => dice.next() & 1 == 1,
@@ -575,8 +575,8 @@ impl File for SimFile {
                 .get_mut(&inode)
                 .expect("kept while its boot lasts");
             inode.sync(match outcome {
-                Ok(()) => Fate::Synced,
-                Err(_) => Fate::Forsaken,
+                Ok(()) => Durability::Synced,
+                Err(_) => Durability::Forsaken,
             });
             outcome
         })

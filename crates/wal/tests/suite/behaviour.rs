@@ -177,7 +177,7 @@ fn durable_never_runs_ahead_of_a_truncation() {
 }
 
 #[test]
-fn an_append_with_a_hole_is_refused_whole_and_in_turn() {
+fn an_append_with_a_hole_is_rejected_whole_and_in_turn() {
     let mut node = Node::open(&SimFiles::new()).expect("a first start");
     let (log, results) = (node.group(A), Arc::new(Mutex::new(vec![])));
     let done = |name: &'static str| -> longhaul_wal::Done {
@@ -199,7 +199,7 @@ fn an_append_with_a_hole_is_refused_whole_and_in_turn() {
     log.append(entries(2..3, 1), done("next"));
     assert_eq!(log.last(), Some((1, 2)));
     node.run();
-    let refusal = |found, expected| {
+    let rejection = |found, expected| {
         Some(format!(
             "cannot append index {found} to group 1, whose next index is {expected}"
         ))
@@ -208,9 +208,9 @@ fn an_append_with_a_hole_is_refused_whole_and_in_turn() {
         *results.lock().unwrap(),
         [
             ("first", None),
-            ("hole", refusal(3, 2)),
-            ("overlap", refusal(1, 2)),
-            ("hole inside", refusal(4, 3)),
+            ("hole", rejection(3, 2)),
+            ("overlap", rejection(1, 2)),
+            ("hole inside", rejection(4, 3)),
             ("next", None),
         ]
     );
@@ -508,7 +508,7 @@ fn an_entry_larger_than_a_segment_gets_its_own() {
 }
 
 #[test]
-fn a_closed_log_refuses_and_a_second_opening_waits_for_the_first() {
+fn a_closed_log_rejects_and_a_second_opening_waits_for_the_first() {
     let files = SimFiles::new();
     let node = Node::open(&files).expect("a first start");
     assert!(matches!(Node::open(&files), Err(OpenError::Locked { .. })));

@@ -1,5 +1,5 @@
 //! Damages the files of a stopped log. The log must then either open with everything it
-//! acknowledged, or refuse and name the reason.
+//! acknowledged, or reject and name the reason.
 
 use std::path::Path;
 
@@ -63,7 +63,7 @@ fn stopped(stop: Stop) -> (SimFiles, State) {
 }
 
 /// Opens a damaged log. Fails if it opens with less than the whole state; returns the error if it
-/// refuses.
+/// rejects.
 #[track_caller]
 fn check(files: &SimFiles, expected: &State, what: &str) -> Option<OpenError> {
     match Node::open(files) {
@@ -79,7 +79,7 @@ fn check(files: &SimFiles, expected: &State, what: &str) -> Option<OpenError> {
 }
 
 #[track_caller]
-fn refused(files: &SimFiles, expected: &State, what: &str) -> OpenError {
+fn rejected(files: &SimFiles, expected: &State, what: &str) -> OpenError {
     check(files, expected, what).unwrap_or_else(|| panic!("{what}: opened"))
 }
 
@@ -120,7 +120,7 @@ fn undamaged_it_has_everything() {
 }
 
 #[test]
-fn a_flipped_byte_anywhere_is_refused_or_harmless() {
+fn a_flipped_byte_anywhere_is_rejected_or_harmless() {
     for (stop, mask) in STOPS.into_iter().zip([0x01, 0x80, 0xff]) {
         let (files, expected) = stopped(stop);
         for path in files.paths() {
@@ -148,14 +148,14 @@ fn a_flipped_byte_anywhere_is_refused_or_harmless() {
 }
 
 #[test]
-fn a_file_of_any_other_length_is_refused() {
+fn a_file_of_any_other_length_is_rejected() {
     let (files, expected) = stopped(Stop::Killed);
     for path in files.paths() {
         let len = files.content(&path).len();
         for shorter in (0..len).step_by(64).chain([len - 1]) {
             let damaged = files.fork();
             damaged.truncate(&path, shorter);
-            match refused(
+            match rejected(
                 &damaged,
                 &expected,
                 &format!("{} cut at {shorter}", path.display()),
@@ -171,7 +171,7 @@ fn a_file_of_any_other_length_is_refused() {
 }
 
 #[test]
-fn zeros_from_any_sector_to_the_end_are_refused() {
+fn zeros_from_any_sector_to_the_end_are_rejected() {
     for stop in STOPS {
         let (files, expected) = stopped(stop);
         for path in segments(&files) {
@@ -179,7 +179,7 @@ fn zeros_from_any_sector_to_the_end_are_refused() {
             for from in (0..used).step_by(512) {
                 let damaged = files.fork();
                 damaged.zero(&path, from..len);
-                refused(
+                rejected(
                     &damaged,
                     &expected,
                     &format!("{stop:?}, {} zeroed from {from}", path.display()),
@@ -200,7 +200,7 @@ fn zeros_from_any_sector_to_the_end_are_refused() {
 }
 
 #[test]
-fn a_sector_or_batch_written_to_the_wrong_place_is_refused_or_harmless() {
+fn a_sector_or_batch_written_to_the_wrong_place_is_rejected_or_harmless() {
     let (files, expected) = stopped(Stop::Closed);
     let paths = segments(&files);
     for (from, to) in paths
@@ -236,7 +236,7 @@ fn a_deleted_file_is_named() {
         for (path, segment) in segments(&files).into_iter().zip(1..) {
             let damaged = files.fork();
             damaged.delete(&path);
-            let error = refused(&damaged, &expected, "a segment is deleted");
+            let error = rejected(&damaged, &expected, "a segment is deleted");
             assert!(
                 matches!(error, OpenError::LogLost { loss: Loss::Segment { segment: named }, .. }
                     if named == segment),
@@ -248,13 +248,13 @@ fn a_deleted_file_is_named() {
             .iter()
             .for_each(|path| damaged.delete(path));
         assert!(matches!(
-            refused(&damaged, &expected, "all are deleted"),
+            rejected(&damaged, &expected, "all are deleted"),
             OpenError::LogLost { .. }
         ));
         let damaged = files.fork();
         damaged.delete(&watermark());
         assert!(matches!(
-            refused(&damaged, &expected, "the watermark is deleted"),
+            rejected(&damaged, &expected, "the watermark is deleted"),
             OpenError::WatermarkLost { .. }
         ));
     }
@@ -314,7 +314,7 @@ fn a_node_that_ran_before_notices_that_nothing_is_left() {
 
 /// Found by fuzzing: the index of an entry overflowed, or took memory for all the entries before it.
 #[test]
-fn an_index_that_no_entry_can_have_is_refused() {
+fn an_index_that_no_entry_can_have_is_rejected() {
     const APPEND: u8 = 1;
     const MOVED: u8 = 2;
     let record = |kind, index| forged_record(A, kind, index, 1, b"x");
@@ -339,7 +339,7 @@ fn an_index_that_no_entry_can_have_is_refused() {
 }
 
 #[test]
-fn an_older_copy_of_the_log_is_refused() {
+fn an_older_copy_of_the_log_is_rejected() {
     let (files, _) = stopped(Stop::Closed);
     let copy = files.fork();
     let mut node = Node::open(&files).expect("undamaged");
@@ -350,7 +350,7 @@ fn an_older_copy_of_the_log_is_refused() {
     for path in segments(&files) {
         files.replace(&path, copy.content(&path));
     }
-    let error = refused(&files, &expected, "rolled back");
+    let error = rejected(&files, &expected, "rolled back");
     assert!(
         matches!(
             error,
@@ -367,7 +367,7 @@ fn an_older_copy_of_the_log_is_refused() {
 }
 
 #[test]
-fn an_older_copy_that_went_on_by_itself_is_refused() {
+fn an_older_copy_that_went_on_by_itself_is_rejected() {
     let (files, _) = stopped(Stop::Closed);
     let copy = files.fork();
     for (files, term) in [(&files, 7), (&copy, 8)] {
@@ -379,7 +379,7 @@ fn an_older_copy_that_went_on_by_itself_is_refused() {
     for path in segments(&files) {
         files.replace(&path, copy.content(&path));
     }
-    let error = refused(&files, &vec![], "another history");
+    let error = rejected(&files, &vec![], "another history");
     assert!(
         matches!(
             error,
@@ -393,7 +393,7 @@ fn an_older_copy_that_went_on_by_itself_is_refused() {
 }
 
 #[test]
-fn another_nodes_files_are_refused() {
+fn another_nodes_files_are_rejected() {
     let (files, _) = stopped(Stop::Closed);
     for other in [
         Identity {

@@ -45,8 +45,8 @@ async fn rust_deposit(ctx: Ctx, (): ()) -> Result<i32> {
     let account = ctx.entity::<Account>("shared");
     let _locked = ctx.lock([account.id()]).await;
     let before = account.call(Account::get, ()).await?;
-    let refused = account.call(Account::set, -1).await;
-    assert!(refused.is_err_and(|error| error.is::<Overdrawn>()));
+    let rejected = account.call(Account::set, -1).await;
+    assert!(rejected.is_err_and(|error| error.is::<Overdrawn>()));
     let after = ctx.call(SUM, (vec![before, 1],)).await?;
     account.call(Account::set, after).await?;
     Ok(before)

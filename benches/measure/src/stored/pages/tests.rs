@@ -121,10 +121,10 @@ fn wrong_pages_are_failures() {
             None,
         ),
     ] {
-        let refused = listing(query)
+        let rejected = listing(query)
             .advance(page(instances, next))
             .expect_err(says);
-        assert!(refused.kind.contains(says), "{says}: {}", refused.kind);
+        assert!(rejected.kind.contains(says), "{says}: {}", rejected.kind);
     }
 }
 
@@ -134,10 +134,10 @@ fn order_is_kept_from_page_to_page() {
     let first = page(vec![completed("a", 5)], Some("token"));
     assert_eq!(listing.advance(first), Ok(Progress::More));
     let again = page(vec![completed("a", 5)], None);
-    let refused = listing
+    let rejected = listing
         .advance(again)
         .expect_err("it was on the page before");
-    assert!(refused.kind.contains("out of order"));
+    assert!(rejected.kind.contains("out of order"));
 }
 
 #[test]

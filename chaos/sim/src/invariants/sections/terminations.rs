@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::Execution;
-use crate::trace_event::{Answer, Request, TraceEvent};
+use crate::trace_event::{ClientResponse, Request, TraceEvent};
 
 #[derive(Default)]
 pub(super) struct Terminations {
-    /// The terminations that were not refused, by call.
+    /// The terminations that were not rejected, by call.
     calls: BTreeMap<u64, Termination>,
     /// The first call that asked for each execution.
     requested: BTreeMap<Execution, u64>,
@@ -26,15 +26,18 @@ impl Terminations {
         match moment {
             TraceEvent::Asked { call, request } => self.asked(*call, request),
             TraceEvent::Answered { call, answer, .. } => match answer {
-                Answer::Done => {
+                ClientResponse::Done => {
                     if let Some(termination) = self.calls.get_mut(call) {
                         termination.done_after = Some(self.last_call);
                     }
                 }
-                Answer::NotFound | Answer::Exists | Answer::Ended | Answer::NotDone => {
+                ClientResponse::NotFound
+                | ClientResponse::Exists
+                | ClientResponse::Ended
+                | ClientResponse::NotDone => {
                     self.calls.remove(call);
                 }
-                Answer::Unknown => {}
+                ClientResponse::Unknown => {}
             },
             _ => {}
         }
@@ -62,7 +65,7 @@ impl Terminations {
         }
     }
 
-    /// Returns false if each termination of the instance was refused, or had succeeded before the execution was asked for.
+    /// Returns false if each termination of the instance was rejected, or had succeeded before the execution was asked for.
     pub(super) fn may_have_reached(&self, execution: &Execution) -> bool {
         let requested = self.requested.get(execution).copied().unwrap_or(0);
         self.calls.values().any(|it| {
@@ -92,10 +95,10 @@ mod tests {
             recurse: true,
         };
         for (answer, expected) in [
-            (Answer::Done, [true, true, false]),
-            (Answer::Unknown, [true; 3]),
-            (Answer::NotDone, [false; 3]),
-            (Answer::NotFound, [false; 3]),
+            (ClientResponse::Done, [true, true, false]),
+            (ClientResponse::Unknown, [true; 3]),
+            (ClientResponse::NotDone, [false; 3]),
+            (ClientResponse::NotFound, [false; 3]),
         ] {
             let mut terminations = Terminations::default();
             for moment in [

@@ -32,13 +32,16 @@ async fn api_server(set: Value) -> String {
     let path = format!("/apis/apps/v1/namespaces/shop/statefulsets/{SET}");
     let answer = async move |headers: HeaderMap| {
         let credential = headers.get("authorization").map(|it| it.as_bytes());
-        let refusal = |message: &str| Json(json!({ "kind": "Status", "message": message }));
+        let rejection = |message: &str| Json(json!({ "kind": "Status", "message": message }));
         if credential != Some(format!("Bearer {TOKEN}").as_bytes()) {
-            (StatusCode::UNAUTHORIZED, refusal("Unauthorized"))
+            (StatusCode::UNAUTHORIZED, rejection("Unauthorized"))
         } else if set == json!("forbidden") {
-            (StatusCode::FORBIDDEN, refusal("statefulsets is forbidden"))
+            (
+                StatusCode::FORBIDDEN,
+                rejection("statefulsets is forbidden"),
+            )
         } else if set.is_null() {
-            (StatusCode::NOT_FOUND, refusal("not found"))
+            (StatusCode::NOT_FOUND, rejection("not found"))
         } else {
             (StatusCode::OK, Json(set))
         }
@@ -159,7 +162,7 @@ async fn a_pod_that_returns_keeps_its_replicas() {
 #[tokio::test]
 async fn a_cluster_that_would_be_too_small_keeps_the_data() {
     let mut cluster = pods();
-    cluster.refuse(tonic::Status::failed_precondition(
+    cluster.reject(tonic::Status::failed_precondition(
         "each partition has 3 replicas",
     ));
     let (end, _) = run(&cluster, scaled_to(2), 2, &[]).await;

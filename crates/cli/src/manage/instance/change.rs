@@ -92,7 +92,7 @@ pub(super) async fn restart(
     yes: bool,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    // Under the same id, the server refuses to replace an instance that runs.
+    // Under the same id, the server rejects to replace an instance that runs.
     if !same_id && !yes {
         let api = Api::open_hub(&named.target)?;
         let path = api.in_hub(&["orchestrations", &named.id]);

@@ -81,9 +81,9 @@ mod tests {
                 "expected a whole number",
             ),
         ] {
-            let refused = parse(text).expect_err(text);
-            assert!(refused.contains(expected), "{refused}");
-            assert!(refused.len() < 1_000, "{refused}");
+            let rejected = parse(text).expect_err(text);
+            assert!(rejected.contains(expected), "{rejected}");
+            assert!(rejected.len() < 1_000, "{rejected}");
         }
     }
 }

@@ -312,7 +312,7 @@ async fn a_terminal_is_asked_for_confirmation_unless_the_format_is_for_programs(
 }
 
 #[tokio::test]
-async fn an_empty_filter_is_refused() {
+async fn an_empty_filter_is_rejected() {
     let api = FakeApi::start().await;
     let words = ["batch", "create", "--op", "terminate", "--yes", "-q", " "];
     let ended = typed(&api, &words).await;

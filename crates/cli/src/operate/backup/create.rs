@@ -13,7 +13,7 @@ use serde_json::json;
 use wire::backup_part::Part;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::super::connection::refused;
+use super::super::connection::rejected;
 use super::super::{Failure, Outcome, Session, Target, cluster::open};
 
 pub(super) async fn execute(
@@ -35,7 +35,7 @@ pub(super) async fn execute(
     let mut writer = Writer::new(dir);
     let written = loop {
         let part = parts.message().await;
-        let part = part.map_err(|status| refused(connection.url(), &status))?;
+        let part = part.map_err(|status| rejected(connection.url(), &status))?;
         let part = part.and_then(|it| it.part).ok_or_else(|| {
             Failure::failed(format!(
                 "the server ended the stream early; {} is incomplete, remove it",

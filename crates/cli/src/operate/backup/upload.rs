@@ -12,7 +12,7 @@ use serde_json::json;
 use wire::backup_part::Part;
 use xxhash_rust::xxh3::Xxh3;
 
-use super::super::connection::refused;
+use super::super::connection::rejected;
 use super::super::{Failure, Outcome, Session, Target, cluster::open};
 use crate::text;
 
@@ -25,7 +25,7 @@ struct Parts {
 impl Parts {
     async fn next(&mut self) -> Result<Part, Failure> {
         let part = self.stream.message().await;
-        let part = part.map_err(|status| refused(&self.server, &status))?;
+        let part = part.map_err(|status| rejected(&self.server, &status))?;
         part.and_then(|it| it.part)
             .ok_or_else(|| unexpected("the end of the stream"))
     }

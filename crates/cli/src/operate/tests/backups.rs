@@ -167,7 +167,7 @@ async fn backups_in_a_directory_are_listed_by_their_paths() {
 }
 
 #[tokio::test]
-async fn a_directory_that_is_not_empty_is_refused() {
+async fn a_directory_that_is_not_empty_is_rejected() {
     let dir = created().await;
     let before = std::fs::read(dir.path().join("manifest.json")).expect("there");
     let ended = against(&sends(parts()), &["backup", "create", text(dir.path())]).await;
@@ -182,7 +182,7 @@ async fn a_directory_that_is_not_empty_is_refused() {
 }
 
 #[tokio::test]
-async fn parts_out_of_order_or_changed_are_refused() {
+async fn parts_out_of_order_or_changed_are_rejected() {
     let without = |index: usize| {
         let mut parts = parts();
         parts.remove(index);
@@ -232,7 +232,7 @@ async fn a_stream_that_fails_leaves_no_valid_backup() {
     let mut parts = parts();
     parts.truncate(4);
     let mut cluster = sends(parts);
-    cluster.refuse(tonic::Status::unavailable("partition 1 lost its leader"));
+    cluster.reject(tonic::Status::unavailable("partition 1 lost its leader"));
     let dir = tempfile::tempdir().expect("a directory");
     let ended = against(&cluster, &["backup", "create", text(dir.path())]).await;
     assert_eq!(ended.code(), 4);

@@ -18,7 +18,7 @@ struct Play {
     next: VecDeque<wire::Cluster>,
     findings: Vec<wire::Finding>,
     conditions: Vec<wire::NodeCondition>,
-    refusal: Option<Status>,
+    rejection: Option<Status>,
     asked: Vec<wire::SetNodeStateRequest>,
     parts: Vec<wire::BackupPart>,
     /// `None` for a server of a release without seals.
@@ -99,7 +99,7 @@ pub(crate) fn cluster() -> FakeCluster {
         next: VecDeque::new(),
         findings: Vec::new(),
         conditions: Vec::new(),
-        refusal: None,
+        rejection: None,
         asked: Vec::new(),
         parts: Vec::new(),
         seal: None,
@@ -132,8 +132,8 @@ impl FakeCluster {
         self.0.lock().expect("not poisoned").conditions = conditions;
     }
 
-    pub(crate) fn refuse(&mut self, refusal: Status) {
-        self.0.lock().expect("not poisoned").refusal = Some(refusal);
+    pub(crate) fn reject(&mut self, rejection: Status) {
+        self.0.lock().expect("not poisoned").rejection = Some(rejection);
     }
 
     pub(crate) fn send(&mut self, parts: Vec<wire::BackupPart>) {
@@ -201,8 +201,8 @@ impl Admin for FakeCluster {
     ) -> Result<Response<wire::SetNodeStateResponse>, Status> {
         let mut play = self.0.lock().expect("not poisoned");
         play.asked.push(request.into_inner());
-        match &play.refusal {
-            Some(refusal) => Err(refusal.clone()),
+        match &play.rejection {
+            Some(rejection) => Err(rejection.clone()),
             None => Ok(Response::new(wire::SetNodeStateResponse {
                 node: 3,
                 gone: false,
@@ -264,8 +264,8 @@ impl Admin for FakeCluster {
     ) -> Result<Response<Self::BackupStream>, Status> {
         let play = self.0.lock().expect("not poisoned");
         let parts = play.parts.clone().into_iter().map(Ok);
-        let refusal = play.refusal.clone().map(Err);
-        let stream = futures::stream::iter(parts.chain(refusal).collect::<Vec<_>>());
+        let rejection = play.rejection.clone().map(Err);
+        let stream = futures::stream::iter(parts.chain(rejection).collect::<Vec<_>>());
         Ok(Response::new(Box::pin(stream)))
     }
 }

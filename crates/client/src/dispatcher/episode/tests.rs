@@ -76,7 +76,7 @@ fn steps(turn: &Turn<'_>) -> Vec<OrchestratorAction> {
     }
 }
 
-fn run_steps(history: Vec<HistoryEvent>, messages: Vec<HistoryEvent>) -> Result<Episode, Refused> {
+fn run_steps(history: Vec<HistoryEvent>, messages: Vec<HistoryEvent>) -> Result<Episode, Rejected> {
     let registry = Registry::default().orchestrator("steps", steps);
     run(&registry, "i", history, messages, at(NOW))
 }
@@ -275,13 +275,13 @@ fn time_does_not_go_back() {
 }
 
 #[test]
-fn refusals() {
+fn rejections() {
     let stranger = message(EventType::ExecutionStarted(ExecutionStartedEvent {
         name: "stranger".to_owned(),
         ..ExecutionStartedEvent::default()
     }));
-    let refused = run_steps(Vec::new(), vec![stranger]).map(|_| ());
-    assert_eq!(refused, Err(Refused::UnknownOrchestrator));
-    let refused = run_steps(Vec::new(), vec![start("endless", None)]).map(|_| ());
-    assert_eq!(refused, Err(Refused::Endless));
+    let rejected = run_steps(Vec::new(), vec![stranger]).map(|_| ());
+    assert_eq!(rejected, Err(Rejected::UnknownOrchestrator));
+    let rejected = run_steps(Vec::new(), vec![start("endless", None)]).map(|_| ());
+    assert_eq!(rejected, Err(Rejected::Endless));
 }

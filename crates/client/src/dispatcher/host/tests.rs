@@ -1,4 +1,4 @@
-//! A dispatcher against a mock server whose script loses connections and refuses completions.
+//! A dispatcher against a mock server whose script loses connections and rejects completions.
 
 use std::{
     collections::VecDeque,
@@ -279,10 +279,10 @@ async fn a_session_continues_after_a_lost_connection() {
 }
 
 #[tokio::test]
-async fn a_refused_completion_is_given_back() {
-    let refused = Err(Status::not_found("a newer delivery exists"));
+async fn a_rejected_completion_is_given_back() {
+    let rejected = Err(Status::not_found("a newer delivery exists"));
     check(
-        vec![vec![refused]],
+        vec![vec![rejected]],
         &[
             Called::Completed(0, 3, OrchestrationStatus::Running),
             Called::Abandoned,

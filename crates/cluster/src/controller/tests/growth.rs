@@ -121,18 +121,18 @@ fn a_split_is_repeatable_and_keeps_both_halves_from_moving() {
         catalog.next_split(parent),
         catalog.next_split(PartitionId(1)),
     );
-    let refused = |reply| matches!(reply, Reply::Refused(_));
-    assert!(refused(catalog.apply(Command::EndSplit(split))));
+    let rejected = |reply| matches!(reply, Reply::Rejected(_));
+    assert!(rejected(catalog.apply(Command::EndSplit(split))));
     assert!(
-        !refused(catalog.apply(Command::BeginSplit(split)))
-            && !refused(catalog.apply(Command::BeginSplit(split)))
+        !rejected(catalog.apply(Command::BeginSplit(split)))
+            && !rejected(catalog.apply(Command::BeginSplit(split)))
     );
-    assert!(refused(catalog.apply(Command::BeginSplit(other))));
+    assert!(rejected(catalog.apply(Command::BeginSplit(other))));
     for partition in [parent, split.child] {
         catalog.plans[usize::from(partition.0)]
             .wanted
             .push(NodeId(9));
-        assert!(refused(catalog.apply(Command::Move {
+        assert!(rejected(catalog.apply(Command::Move {
             partition,
             change: Move {
                 add: Some(NodeId(9)),

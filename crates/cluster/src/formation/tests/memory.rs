@@ -391,10 +391,10 @@ async fn the_identity_and_the_formation_record_must_agree() {
             transport: Arc::new(net.clone()),
         })
     };
-    let refused = setup(Some(other)).map(drop).expect_err("another cluster");
+    let rejected = setup(Some(other)).map(drop).expect_err("another cluster");
     assert!(
-        matches!(refused, FormationError::OtherRecord { .. }),
-        "{refused}"
+        matches!(rejected, FormationError::OtherRecord { .. }),
+        "{rejected}"
     );
     let path = nodes[1].directory.path().join("formation.bin");
     std::fs::write(path, b"damaged").expect("written");

@@ -170,7 +170,7 @@ impl Registry {
     }
 
     /// Gives up an item that was handed to a stream. Its slot becomes free when the leader reports that the lease has ended.
-    pub(in crate::claims) fn refuse(
+    pub(in crate::claims) fn reject(
         &self,
         stream: u64,
         from: NodeId,

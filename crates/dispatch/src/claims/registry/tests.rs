@@ -66,7 +66,7 @@ impl Fixture {
             poll: PollSeq(1),
             more: false,
             unsent: 0,
-            refused: false,
+            rejected: false,
             has_left_fan_out: false,
             waited: std::time::Duration::ZERO,
         };

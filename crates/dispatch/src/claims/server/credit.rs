@@ -67,7 +67,7 @@ impl Credits {
             let empty =
                 claim.slots[kind].saturating_sub(u32::try_from(taken[kind]).unwrap_or(u32::MAX));
             let is_shared = claim.streams[kind] > 1;
-            let waits = claim.gives_credit && !polled.more && !polled.refused;
+            let waits = claim.gives_credit && !polled.more && !polled.rejected;
             let are_small = !state.has_large_items && state.paused_until.is_none();
             state.credit = (waits && empty > 0 && are_small).then(|| Credit {
                 number: claim.stream,
@@ -124,7 +124,7 @@ impl Subscription {
                 }),
             );
         }
-        if polled.more || polled.refused || is_large {
+        if polled.more || polled.rejected || is_large {
             return self.wake_anyway(kind);
         }
         credit.items -= leased;

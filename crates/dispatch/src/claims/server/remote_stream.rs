@@ -84,18 +84,18 @@ impl RemoteStream {
             subscription.note_filled(kind);
         }
         let has_left_fan_out = served.has_left_fan_out && !is_filled;
-        let has_refused = |it: &Arc<dyn HostedPartition>| it.has_refused(kind, &self.state);
+        let has_rejected = |it: &Arc<dyn HostedPartition>| it.has_rejected(kind, &self.state);
         let polled = Polled {
             poll,
             more: is_filled || (served.left_to_others && !has_left_fan_out),
             unsent: 0,
-            refused: has_left_fan_out || (!is_filled && partitions.iter().any(has_refused)),
+            rejected: has_left_fan_out || (!is_filled && partitions.iter().any(has_rejected)),
             waited: served.waited,
             priority,
             has_left_fan_out,
         };
-        if polled.refused {
-            subscription.note_refusal(kind, poll, &self.state);
+        if polled.rejected {
+            subscription.note_rejection(kind, poll, &self.state);
         }
         (items, polled)
     }

@@ -3,8 +3,8 @@
 //! After a poll, the next item that the profile accepts causes a notice, or is pushed if the node has given credit. Later items
 //! cause none before the next poll, unless they have an earlier priority, or pass the work of larger tenants.
 //!
-//! While work stays queued and the node does not poll, the notice is repeated. The exception is a node whose last poll was refused.
-//! It knows of the work, and its other streams claim without a notice. So it gets one only when a refusal has ended.
+//! While work stays queued and the node does not poll, the notice is repeated. The exception is a node whose last poll was rejected.
+//! It knows of the work, and its other streams claim without a notice. So it gets one only when a rejection has ended.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -57,10 +57,10 @@ pub(crate) struct Subscription {
 struct Repetition {
     /// The last poll or notice before the last call of [`Subscription::repeat_notice`].
     seen: PollSeq,
-    /// The last poll that was refused.
-    refusal: Option<PollSeq>,
+    /// The last poll that was rejected.
+    rejection: Option<PollSeq>,
     /// The streams of such polls. They may not claim again without a notice.
-    refused: Vec<Weak<StreamState>>,
+    rejected: Vec<Weak<StreamState>>,
 }
 
 impl Subscription {
@@ -238,16 +238,16 @@ impl Subscription {
     }
 
     /// Records that a poll has found work that only other streams may take.
-    pub(super) fn note_refusal(&self, kind: WorkKind, poll: PollSeq, stream: &Arc<StreamState>) {
+    pub(super) fn note_rejection(&self, kind: WorkKind, poll: PollSeq, stream: &Arc<StreamState>) {
         let (repetition, stream) = (
             &mut self.repetitions.lock()[kind as usize],
             Arc::downgrade(stream),
         );
-        repetition.refusal = repetition.refusal.max(Some(poll));
+        repetition.rejection = repetition.rejection.max(Some(poll));
         repetition
-            .refused
+            .rejected
             .retain(|it| it.strong_count() > 0 && !it.ptr_eq(&stream));
-        repetition.refused.push(stream);
+        repetition.rejected.push(stream);
     }
 
     /// Sends a notice of work that stays queued, unless there has been a poll or a notice since the last call.
@@ -258,8 +258,8 @@ impl Subscription {
             return;
         }
         let is_news = |work: &WaitingWork| {
-            let mut refused = repetition.refused.iter().filter_map(Weak::upgrade);
-            repetition.refusal != Some(latest) || refused.any(|it| work.is_for(&it))
+            let mut rejected = repetition.rejected.iter().filter_map(Weak::upgrade);
+            repetition.rejection != Some(latest) || rejected.any(|it| work.is_for(&it))
         };
         let news = work.iter().filter(|it| {
             it.suits(&self.profile) && is_news(it) && self.note_ready(kind, &it.class)
@@ -267,7 +267,7 @@ impl Subscription {
         if let Some(priority) = news.map(|it| it.class.priority).min() {
             self.set_priority(kind, priority);
             self.looking[kind as usize].store(false, Ordering::SeqCst);
-            // Never a push, because the credit may be that of a refused stream.
+            // Never a push, because the credit may be that of a rejected stream.
             self.send_ready(kind);
         }
     }

@@ -15,7 +15,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use longhaul_limiter::{
-    Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Priority, SessionId,
+    Change, Definition, HubQueues, Limiter, Limits, Priority, ReportResponse as Permits, SessionId,
     TenantKey,
 };
 use parking_lot::Mutex;
@@ -46,16 +46,16 @@ struct Leader {
 impl Leader {
     fn new(id: PartitionId, range: HashRange, worker_streams: &WorkerStreams) -> Self {
         let (ready, policy) = (ReadyCounts::default(), RedeliveryPolicy::default());
-        let tenure = Tenure {
+        let leader_term = LeaderTerm {
             partition: id,
             first_partition: id,
             range,
             led: worker_streams.backlogs().lead(range),
             ready: ready.clone(),
-            ..Tenure::of_whole(1 + u64::from(id.0))
+            ..LeaderTerm::of_whole(1 + u64::from(id.0))
         };
         let fixture = Fixture {
-            dispatcher: Dispatcher::new(tenure, tokens(), policy),
+            dispatcher: Dispatcher::new(leader_term, tokens(), policy),
             worker_streams: worker_streams.clone(),
             ..Fixture::new()
         };

@@ -284,9 +284,9 @@ fn a_turn_that_takes_nothing_waits_like_one_that_was_given_back() {
             .begin_turn(lease)
             .expect("leased")
             .context;
-        let answer = Answer {
+        let answer = TurnResponse {
             events_processed: Some(0),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let turn = decide(&context, answer, fixture.now, &mut || {
             ExecutionId::new("fresh")
@@ -405,7 +405,7 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
 
 #[test]
 fn the_late_answer_of_a_slow_worker_ends_its_stall() {
-    let answer = crate::TokenlessAnswer {
+    let answer = crate::TokenlessResponse {
         digest: 1,
         is_repeated: false,
     };

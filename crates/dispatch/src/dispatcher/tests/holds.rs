@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::{Patience, StuckWork};
+use crate::{StuckWork, Thresholds};
 
 const TICK: Duration = Duration::from_secs(5);
 
@@ -36,7 +36,7 @@ impl Fixture {
     }
 
     /// Claims turns, and reports a mismatch for each. Returns their number.
-    fn refuse_turns(&mut self, stream: &WorkerStream) -> usize {
+    fn reject_turns(&mut self, stream: &WorkerStream) -> usize {
         let turns = self.claim_turns(stream);
         turns.iter().for_each(|(it, _)| assert!(self.hold(*it)));
         turns.len()
@@ -64,7 +64,7 @@ impl Fixture {
         self.dispatcher.holds.counts().iter().sum()
     }
 
-    /// Creates instances, all of which a stream refuses.
+    /// Creates instances, all of which a stream rejects.
     fn hold_new(&mut self, name: &str, count: u32) -> WorkerStream {
         (0..count).for_each(|it| self.create(&format!("{name}-{it}"), name));
         let filters = Filters {
@@ -75,7 +75,7 @@ impl Fixture {
             ..Filters::default()
         };
         let bad = self.stream(count, Some(filters));
-        assert_eq!(self.refuse_turns(&bad), count as usize);
+        assert_eq!(self.reject_turns(&bad), count as usize);
         bad
     }
 
@@ -84,7 +84,7 @@ impl Fixture {
         let stuck = StuckWork::find(
             dispatcher,
             self.now.into(),
-            Patience::default(),
+            Thresholds::default(),
             |_, _, _| None,
         );
         let mut listed = Vec::new();
@@ -104,7 +104,7 @@ fn a_held_turn_goes_to_any_other_stream_at_once() {
     let mut fixture = Fixture::new();
     let bad = fixture.hold_new("A", 1);
     fixture.tick();
-    assert_eq!((fixture.refuse_turns(&bad), bad.state.out()), (0, 0));
+    assert_eq!((fixture.reject_turns(&bad), bad.state.out()), (0, 0));
     let status = fixture.turn_standing(&Fixture::key("A-0")).expect("held");
     assert_eq!(status.mismatch.map(|it| it.error), Some(mismatch()));
     assert_eq!(fixture.listed_as_held(), ["A-0"]);
@@ -128,10 +128,10 @@ fn bad_workers_try_each_item_once_and_at_most_ten_per_second() {
     let mut deliveries = [0; 3];
     for step in 1..=1_200 {
         for (stream, count) in others.iter().zip(&mut deliveries) {
-            *count += fixture.refuse_turns(stream);
+            *count += fixture.reject_turns(stream);
             assert!(*count <= 1 + step / 2, "{count} after {step} steps");
         }
-        assert_eq!(fixture.refuse_turns(&first), 0);
+        assert_eq!(fixture.reject_turns(&first), 0);
         fixture.advance(Duration::from_millis(50));
     }
     assert_eq!((deliveries, fixture.held()), ([100; 3], 100));
@@ -142,17 +142,17 @@ fn a_good_worker_takes_all_held_items_without_waiting() {
     let mut fixture = Fixture::new();
     let _bad = (fixture.hold_new("Broken", 50), fixture.hold_new("A", 500));
     assert!(fixture.dispatcher.tracker.size().instances <= 16);
-    let (worker, mut refused) = (fixture.stream(100, None), 0);
+    let (worker, mut rejected) = (fixture.stream(100, None), 0);
     for _ in 0..80 {
         for (lease, id) in fixture.claim_turns(&worker) {
             match id.starts_with("Broken") {
-                true => refused += u32::from(fixture.hold(lease)),
+                true => rejected += u32::from(fixture.hold(lease)),
                 false => fixture.answer(lease, vec![complete()]),
             }
         }
         fixture.held_items(|_| ());
     }
-    assert_eq!((fixture.held(), refused), (50, 1));
+    assert_eq!((fixture.held(), rejected), (50, 1));
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn trials_go_behind_fresh_work_but_not_forever() {
     let mut fixture = Fixture::new();
     let _bad = fixture.hold_new("A", 3);
     let worker = fixture.stream(1, None);
-    assert_eq!(fixture.refuse_turns(&worker), 1);
+    assert_eq!(fixture.reject_turns(&worker), 1);
     let mut trials = Vec::new();
     for second in 1..=6 {
         fixture.advance(Duration::from_secs(1));
@@ -173,12 +173,12 @@ fn trials_go_behind_fresh_work_but_not_forever() {
 }
 
 #[test]
-fn a_stream_tries_its_refused_items_again_as_often_as_parked_ones() {
+fn a_stream_tries_its_rejected_items_again_as_often_as_parked_ones() {
     let mut fixture = Fixture::new();
     let bad = fixture.hold_new("A", 1);
     let tried = (1..=360).filter(|_| {
         fixture.tick();
-        fixture.refuse_turns(&bad) > 0
+        fixture.reject_turns(&bad) > 0
     });
     assert_eq!(Vec::from_iter(tried), [180, 360]);
 }
@@ -193,7 +193,7 @@ fn a_retry_holds_again_unless_the_user_gives_up() {
             fixture.held_items(|it| it.retry(&key, NextMismatch::Holds)),
             1
         );
-        assert_eq!(fixture.refuse_turns(&bad), 1);
+        assert_eq!(fixture.reject_turns(&bad), 1);
         assert_eq!(
             fixture.held_items(|it| it.retry(&key, NextMismatch::Fails)),
             1
@@ -207,7 +207,7 @@ fn a_retry_holds_again_unless_the_user_gives_up() {
 }
 
 #[test]
-fn released_items_go_to_the_streams_that_have_refused_them() {
+fn released_items_go_to_the_streams_that_have_rejected_them() {
     let mut fixture = Fixture::new();
     let bad = fixture.hold_new("A", 20);
     fixture.held_items(|it| it.release(|hub| hub == HUB));
@@ -260,7 +260,7 @@ fn a_stream_that_was_only_slow_gets_a_held_turn_again() {
         let (lease, _) = fixture.claim_turns(&slow).remove(0);
         (0..3).for_each(|_| fixture.tick());
         fixture.dispatcher.check_leases(2 * TICK);
-        assert_eq!(fixture.refuse_turns(&bad), 1);
+        assert_eq!(fixture.reject_turns(&bad), 1);
         fixture.dispatcher.note_token(lease);
         assert_eq!(fixture.complete_turns(&slow), 1, "{was_held}");
     }

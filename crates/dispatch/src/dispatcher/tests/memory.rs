@@ -182,10 +182,10 @@ impl World {
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect();
-        let answer = Answer {
+        let answer = TurnResponse {
             actions,
             events_processed,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let now = self.fixture.now;
         let turn = decide(&context, answer, now, &mut || ExecutionId::new("fresh"));

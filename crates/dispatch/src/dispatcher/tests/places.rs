@@ -6,14 +6,14 @@ use longhaul_engine::attention::{Reason, Selector};
 use longhaul_engine::history::event::{event_raised, parent_info};
 use longhaul_engine::instance::ParentLink;
 use longhaul_limiter::{
-    Account, Answer as Permits, Change, Definition, HubQueues, Limiter, Limits, Need, Pause,
-    SessionId, TenantKey,
+    Account, Change, Definition, HubQueues, Limiter, Limits, Need, Pause,
+    ReportResponse as Permits, SessionId, TenantKey,
 };
 use tokio::sync::Notify;
 
 use super::*;
 use crate::deadlocks::{Deadlock, Finding, Scope};
-use crate::{Patience, StuckWork};
+use crate::{StuckWork, Thresholds};
 
 mod counting;
 mod model;
@@ -281,7 +281,7 @@ impl Limited {
         let stuck = StuckWork::find(
             dispatcher,
             self.fixture.now.into(),
-            Patience::default(),
+            Thresholds::default(),
             |_, _, _| None,
         );
         let mut keys = Vec::new();
@@ -502,7 +502,7 @@ async fn a_lent_place_lets_one_waiting_child_begin_above_the_limit() {
     limited.create_child("x");
     limited.create_child("y");
     for id in ["root", "y", "missing"] {
-        limited.fixture.dispatcher.lend_place(&Fixture::key(id));
+        limited.fixture.dispatcher.lend_slot(&Fixture::key(id));
     }
     limited.change_another_queue();
     assert_eq!(limited.holders(), ["a", "y"]);

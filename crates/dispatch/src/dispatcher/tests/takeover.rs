@@ -17,7 +17,7 @@ impl Fixture {
     pub(super) fn change_leader(&mut self) -> Vec<StreamLease> {
         let kept = self.dispatcher.release_all();
         let redelivery = RedeliveryPolicy::default();
-        self.dispatcher = Dispatcher::new(Tenure::of_whole(2), tokens(), redelivery);
+        self.dispatcher = Dispatcher::new(LeaderTerm::of_whole(2), tokens(), redelivery);
         kept
     }
 

@@ -7,7 +7,7 @@ use super::*;
 use crate::StreamLeases;
 use crate::lease::fingerprint;
 use crate::tokenless::late_answers::{
-    CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, LateAnswers, PER_INSTANCE_MAX,
+    CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, LateResponses, PER_INSTANCE_MAX,
 };
 use Attribution::{Late, Lease, Unconfirmed};
 
@@ -107,7 +107,7 @@ impl Fixture {
         let found = self.dispatcher.attribute(
             &key,
             created_at,
-            TokenlessAnswer {
+            TokenlessResponse {
                 digest,
                 is_repeated,
             },
@@ -352,12 +352,12 @@ async fn a_new_leader_expects_late_answers_for_a_while_and_only_for_ids_from_bef
 
 #[tokio::test(start_paused = true)]
 async fn late_answers_beyond_the_bounds_of_memory_are_expected_for_all_instances() {
-    let (mut late, now) = (LateAnswers::default(), tokio::time::Instant::now());
+    let (mut late, now) = (LateResponses::default(), tokio::time::Instant::now());
     let key = |number: usize| Fixture::key(&number.to_string());
     for number in std::iter::repeat_n(0, 100).chain(1..INSTANCES_MAX) {
         late.expect(&key(number), None, now);
     }
-    let counts = |late: &LateAnswers| {
+    let counts = |late: &LateResponses| {
         [0, INSTANCES_MAX, INSTANCES_MAX + 1].map(|it| late.count(&key(it), Timestamp::EPOCH))
     };
     assert_eq!(counts(&late), [PER_INSTANCE_MAX, 0, 0]);
@@ -513,7 +513,7 @@ fn other_workers_get_the_task_id() {
     assert_eq!(task_id(echoing), 1);
 }
 
-/// A partition refuses commits for a moment during a split. Without this rule, the turn would run again and again meanwhile.
+/// A partition rejects commits for a moment during a split. Without this rule, the turn would run again and again meanwhile.
 #[test]
 fn a_confirmed_answer_counts_again_after_a_failed_commit_and_no_other_does() {
     let (mut fixture, _slow) = Fixture::with_slow_worker();

@@ -45,7 +45,7 @@ pub(super) enum CallState {
 
 /// The outcome for a child when its parent is rewound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChildFate {
+pub enum ChildOutcome {
     /// It has failed, and is rewound, too.
     Rewound,
     /// It was terminated, and continues where it was stopped.
@@ -76,7 +76,7 @@ pub enum Restart {
 }
 
 impl PlannedChild {
-    /// Returns the options with which the child is rewound if its outcome is [`ChildFate::Rewound`] or [`ChildFate::Reopened`].
+    /// Returns the options with which the child is rewound if its outcome is [`ChildOutcome::Rewound`] or [`ChildOutcome::Reopened`].
     #[must_use]
     pub fn options(&self) -> RewindOptions {
         RewindOptions {
@@ -87,10 +87,10 @@ impl PlannedChild {
 
     /// Returns what becomes of this child of `parent`, if `found` is the instance with its id.
     #[must_use]
-    pub fn fate(&self, parent: &InstanceView, found: Option<&InstanceView>) -> ChildFate {
+    pub fn fate(&self, parent: &InstanceView, found: Option<&InstanceView>) -> ChildOutcome {
         let found = match (self.call, found) {
-            (CallState::Removed, None) => return ChildFate::StartsAgain(Restart::CalledAgain),
-            (_, None) => return ChildFate::StartsAgain(Restart::Purged),
+            (CallState::Removed, None) => return ChildOutcome::StartsAgain(Restart::CalledAgain),
+            (_, None) => return ChildOutcome::StartsAgain(Restart::Purged),
             (_, Some(found)) => found,
         };
         let is_child = found.may_be_child_of(parent);
@@ -102,21 +102,21 @@ impl PlannedChild {
             _ => Restart::Replaced,
         };
         match found.status.is_terminal() {
-            true => ChildFate::StartsAgain(restart),
-            false => ChildFate::Blocked,
+            true => ChildOutcome::StartsAgain(restart),
+            false => ChildOutcome::Blocked,
         }
     }
 
-    fn outcome_by_status(&self, status: Status) -> ChildFate {
+    fn outcome_by_status(&self, status: Status) -> ChildOutcome {
         let failed = self.call == CallState::Failed;
         let reaction = Reaction::of(status, failed, self.reopen);
         match (reaction, status) {
-            (Reaction::Rewind, Status::Terminated) => ChildFate::Reopened,
-            (Reaction::Rewind, _) => ChildFate::Rewound,
-            (Reaction::Continue, _) => ChildFate::Continues,
-            (Reaction::ReportEnd, Status::Completed) => ChildFate::GivesResult,
-            (Reaction::ReportEnd, _) => ChildFate::GivesFailure,
-            (Reaction::StartAgain, _) => ChildFate::StartsAgain(Restart::Terminated),
+            (Reaction::Rewind, Status::Terminated) => ChildOutcome::Reopened,
+            (Reaction::Rewind, _) => ChildOutcome::Rewound,
+            (Reaction::Continue, _) => ChildOutcome::Continues,
+            (Reaction::ReportEnd, Status::Completed) => ChildOutcome::GivesResult,
+            (Reaction::ReportEnd, _) => ChildOutcome::GivesFailure,
+            (Reaction::StartAgain, _) => ChildOutcome::StartsAgain(Restart::Terminated),
         }
     }
 }

@@ -226,7 +226,7 @@ pub(crate) enum Reply {
     NeverRan,
     /// The instance has ended with this status, so it takes no event.
     Ended(Status),
-    Refused,
+    Rejected,
     Purged {
         count: u32,
         live: u32,
@@ -346,7 +346,7 @@ pub(crate) enum Finish {
 
 /// A worker's answer to a batch of operations.
 #[derive(Clone, Debug)]
-pub(crate) struct BatchAnswer {
+pub(crate) struct BatchResponse {
     /// Results of the first operations, in order.
     pub(crate) results: Vec<Finish>,
     /// The new state; `None` deletes the entity.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_engine::history::failure;
 use longhaul_engine::rewind::{
-    self, Advice, Before, ChildFate, Condition, Repeat, RewindOptions, WorkKind,
+    self, Advice, Before, ChildOutcome, Condition, Repeat, RewindOptions, WorkKind,
 };
 use longhaul_engine::{InstanceView, Reply, Status};
 use longhaul_proto::sidecar::HistoryEvent;
@@ -106,14 +106,15 @@ impl Player {
                 .map(|it| InstanceView::of(&key, it));
             let is_certain = is_certain && child.condition == Condition::Always;
             let fate = child.fate(&self.world.cluster.view(id), view.as_ref());
-            if matches!(fate, ChildFate::StartsAgain(_))
+            if matches!(fate, ChildOutcome::StartsAgain(_))
                 || child.condition == Condition::IfReachedLater
             {
                 self.announced.restarts.insert(child.name.to_string());
             }
-            if matches!(fate, ChildFate::Rewound | ChildFate::Reopened) {
+            if matches!(fate, ChildOutcome::Rewound | ChildOutcome::Reopened) {
                 self.announce(name, &child.options(), is_certain);
-                rewound.extend((is_certain && fate == ChildFate::Rewound).then(|| name.to_owned()));
+                rewound
+                    .extend((is_certain && fate == ChildOutcome::Rewound).then(|| name.to_owned()));
             }
         }
         rewound

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use longhaul_engine::command::Undo;
 use longhaul_engine::dispatch::{Turn, turn_ready};
 use longhaul_engine::history::event;
-use longhaul_engine::turn::{Action, Answer};
+use longhaul_engine::turn::{Action, TurnResponse};
 use longhaul_engine::{Command, FeatureLevel, Instance, InstanceKey, Reply, Status};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -210,9 +210,9 @@ impl Tree {
             }
             actions.push(end);
         }
-        let answer = Answer {
+        let answer = TurnResponse {
             actions,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         self.cluster.answer(turn, answer);
     }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
+use longhaul_engine::batch::{BatchDecision, BatchResponse, OperationResult};
 use longhaul_engine::command::{DueTimer, Undo};
 use longhaul_engine::dispatch::turn_ready;
 use longhaul_engine::history::event;
 use longhaul_engine::rewind::FromStep;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_engine::{Command, InstanceKey, Reply, Status};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_proto::sidecar::history_event::EventType;
@@ -219,9 +219,9 @@ impl World {
             });
         }
         let actions = decide(&self.programs[&**name], name, self.manner, &turn);
-        let answer = Answer {
+        let answer = TurnResponse {
             actions,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         assert_eq!(self.cluster.answer(&turn, answer).reply, Reply::Done);
     }
@@ -261,11 +261,11 @@ impl World {
                 false => OperationResult::Completed(None),
             });
         }
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results,
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
-        let Verdict::Commit(complete) = self.cluster.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = self.cluster.judge(&batch.context, answer) else {
             panic!("everything was done");
         };
         self.apply(key, Command::CompleteBatch(complete));

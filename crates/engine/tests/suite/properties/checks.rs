@@ -65,7 +65,7 @@ fn rejection_changes_nothing(before: &MemTables, after: &MemTables, reply: &Repl
         | Reply::NotFailed(_)
         | Reply::NotRewound(_)
         | Reply::NotRaised(_)
-        | Reply::Refused => true,
+        | Reply::Rejected => true,
     };
     if rejected {
         let mut before = before.clone();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use longhaul_engine::batch::{Batch, Verdict, give_up, take_batch, unexplained_failure};
+use longhaul_engine::batch::{Batch, BatchDecision, give_up, take_batch, unexplained_failure};
 use longhaul_engine::command::{CompleteBatch, DueOperation};
 use longhaul_engine::entity::RECENT_WINDOW;
 use longhaul_engine::history::entity_event::{self, OperationText};
@@ -83,8 +83,8 @@ impl World {
     pub(super) fn answer_batch(&mut self, batch: &Batch, work: &BatchWork) {
         let answer = worker::work_off(batch, work, self.cluster.now);
         match self.cluster.judge(&batch.context, answer) {
-            Verdict::Commit(complete) => self.complete_batch(batch, *complete),
-            Verdict::Again | Verdict::Later(_) => {
+            BatchDecision::Commit(complete) => self.complete_batch(batch, *complete),
+            BatchDecision::Again | BatchDecision::Later(_) => {
                 assert_eq!(work.done.min(batch.events.len()), 0);
             }
         }

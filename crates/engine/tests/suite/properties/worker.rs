@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use longhaul_engine::Status;
-use longhaul_engine::batch::{Batch, BatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{Batch, BatchResponse, EntityAction, OperationResult};
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::history::event;
 use longhaul_engine::turn::{Action, Decided, OperationRequest};
@@ -191,7 +191,7 @@ fn action(choice: &Choice, name: &str, now: Timestamp) -> Action {
                 .map(|_| event::event_raised(now, "Carried", None))
                 .collect(),
         },
-        Choice::Refused => Action::Refused("no such action".into()),
+        Choice::Rejected => Action::Rejected("no such action".into()),
     }
 }
 
@@ -211,17 +211,17 @@ fn request(call: bool, target: &str, name: &str, scheduled: Option<Timestamp>) -
 }
 
 /// Returns the worker's answer to a batch. The state counts the completed operations.
-pub(crate) fn work_off(batch: &Batch, work: &BatchWork, now: Timestamp) -> BatchAnswer {
+pub(crate) fn work_off(batch: &Batch, work: &BatchWork, now: Timestamp) -> BatchResponse {
     let done = work.done.min(batch.events.len());
     let results = (0..done).map(|_| match work.fails {
         true => OperationResult::Failed(event::failure_details("Oops", "no luck")),
         false => OperationResult::Completed(Some("1".into())),
     });
-    BatchAnswer {
+    BatchResponse {
         results: results.collect(),
         state: (!work.deletes).then(|| format!("{} and {done} more", batch.context.batch).into()),
         actions: work.sends.iter().map(|it| sent(it, now)).collect(),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     }
 }
 

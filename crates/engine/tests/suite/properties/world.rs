@@ -10,7 +10,7 @@ use longhaul_engine::effects::Outcome;
 use longhaul_engine::history::event;
 use longhaul_engine::message::Message;
 use longhaul_engine::rewind::{self, RewindOptions};
-use longhaul_engine::turn::{Answer, decide};
+use longhaul_engine::turn::{TurnResponse, decide};
 use longhaul_engine::{Command, InstanceKey, Reply, RequestId, Status};
 use longhaul_types::FeatureLevel;
 use longhaul_types::{ExecutionId, Timestamp};
@@ -438,10 +438,10 @@ impl World {
 
     pub(super) fn answer(&mut self, turn: &Turn, work: &TurnWork) {
         let now = self.cluster.now;
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: worker::decide(turn, work, now),
             events_processed: work.processed,
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let command = decide(&turn.context, answer, now, &mut || self.cluster.fresh());
         self.apply_at_home(Command::CompleteTurn(Box::new(command)), &turn.context.key);

@@ -1,12 +1,12 @@
 //! The rewind of a parent keeps children and late results, and its plan says so beforehand.
 
 use bytes::Bytes;
-use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
+use longhaul_engine::batch::{BatchDecision, BatchResponse, OperationResult};
 use longhaul_engine::command::{PurgeTarget, Undo};
 use longhaul_engine::history::event;
 use longhaul_engine::lists::InlineLimit;
-use longhaul_engine::rewind::{ChildFate, Restart, RewindOptions};
-use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
+use longhaul_engine::rewind::{ChildOutcome, Restart, RewindOptions};
+use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
 use longhaul_engine::{Command, FeatureLevel, InstanceView, Reply, Status};
 
 use crate::support::{Cluster, START, decode, kind_name};
@@ -128,7 +128,7 @@ fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static
 }
 
 /// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
-fn fate(cluster: &mut Cluster) -> ChildFate {
+fn fate(cluster: &mut Cluster) -> ChildOutcome {
     let plan = cluster.plan(PARENT, &RewindOptions::default());
     let [planned] = &plan.expect("no step is named").children[..] else {
         panic!("the parent waits for one child");
@@ -146,7 +146,7 @@ fn child_view(cluster: &Cluster) -> Option<InstanceView> {
 
 /// Rewinds the parent, and checks what becomes of the child. The reason for a restart is not visible in the state.
 #[track_caller]
-fn rewind_expecting(cluster: &mut Cluster, fate: ChildFate) {
+fn rewind_expecting(cluster: &mut Cluster, fate: ChildOutcome) {
     let before = child_view(cluster);
     rewind(cluster, PARENT);
     let after = cluster.live(CHILD);
@@ -161,14 +161,16 @@ fn rewind_expecting(cluster: &mut Cluster, fate: ChildFate) {
         ["SubOrchestrationInstanceFailed"],
     );
     let is_true = match fate {
-        ChildFate::Rewound | ChildFate::Reopened => {
+        ChildOutcome::Rewound | ChildOutcome::Reopened => {
             !is_untouched && after.replay_pending && is_awaited
         }
-        ChildFate::StartsAgain(_) => !is_untouched && after.status == Status::Pending && is_awaited,
-        ChildFate::Continues => is_untouched && is_awaited && told.is_empty(),
-        ChildFate::GivesResult => is_untouched && told == completed,
-        ChildFate::GivesFailure => is_untouched && is_awaited && told == failed,
-        ChildFate::Blocked => is_untouched && !is_awaited && told == failed,
+        ChildOutcome::StartsAgain(_) => {
+            !is_untouched && after.status == Status::Pending && is_awaited
+        }
+        ChildOutcome::Continues => is_untouched && is_awaited && told.is_empty(),
+        ChildOutcome::GivesResult => is_untouched && told == completed,
+        ChildOutcome::GivesFailure => is_untouched && is_awaited && told == failed,
+        ChildOutcome::Blocked => is_untouched && !is_awaited && told == failed,
     };
     assert!(
         is_true,
@@ -178,7 +180,7 @@ fn rewind_expecting(cluster: &mut Cluster, fate: ChildFate) {
 
 /// Checks the fate of a child after a story, by the current rules and by those of release 0.3.
 #[track_caller]
-fn check(story: impl Fn(&mut Cluster), now: ChildFate, before_upgrade: ChildFate) {
+fn check(story: impl Fn(&mut Cluster), now: ChildOutcome, before_upgrade: ChildOutcome) {
     let after_story = |level| {
         let mut cluster = parent_that_has_decided(level, vec![call_child("a")]);
         story(&mut cluster);
@@ -190,7 +192,7 @@ fn check(story: impl Fn(&mut Cluster), now: ChildFate, before_upgrade: ChildFate
 }
 
 /// Release 0.3 does not recognize the child, or ignores its result.
-const LOST: ChildFate = ChildFate::StartsAgain(Restart::Replaced);
+const LOST: ChildOutcome = ChildOutcome::StartsAgain(Restart::Replaced);
 
 #[test]
 fn a_child_that_was_rewound_by_itself_keeps_its_results() {
@@ -204,23 +206,23 @@ fn a_child_that_was_rewound_by_itself_keeps_its_results() {
             child_ends(cluster, status);
         }
     };
-    check(rewound, ChildFate::Continues, ChildFate::Continues);
-    check(ended(Status::Completed), ChildFate::GivesResult, LOST);
+    check(rewound, ChildOutcome::Continues, ChildOutcome::Continues);
+    check(ended(Status::Completed), ChildOutcome::GivesResult, LOST);
     check(
         ended(Status::Failed),
-        ChildFate::Rewound,
-        ChildFate::Rewound,
+        ChildOutcome::Rewound,
+        ChildOutcome::Rewound,
     );
-    let terminated = ChildFate::StartsAgain(Restart::Terminated);
+    let terminated = ChildOutcome::StartsAgain(Restart::Terminated);
     check(ended(Status::Terminated), terminated, terminated);
 }
 
 #[test]
 fn a_child_that_has_ended_after_its_parent_reports_that() {
     for (status, fate) in [
-        (Status::Completed, ChildFate::GivesResult),
-        (Status::Terminated, ChildFate::GivesFailure),
-        (Status::Failed, ChildFate::Rewound),
+        (Status::Completed, ChildOutcome::GivesResult),
+        (Status::Terminated, ChildOutcome::GivesFailure),
+        (Status::Failed, ChildOutcome::Rewound),
     ] {
         let story = |cluster: &mut Cluster| {
             wake(cluster, PARENT);
@@ -239,19 +241,19 @@ fn a_child_that_is_gone_starts_again() {
         let targets = vec![PurgeTarget { key, completed_at }];
         apply(cluster, Command::Purge { targets });
     };
-    let fate = ChildFate::StartsAgain(Restart::Purged);
+    let fate = ChildOutcome::StartsAgain(Restart::Purged);
     check(purged, fate, fate);
 
     let displaced = |cluster: &mut Cluster| {
         both_fail(cluster);
         cluster.create(CHILD, "Child");
     };
-    check(displaced, ChildFate::Blocked, ChildFate::Blocked);
+    check(displaced, ChildOutcome::Blocked, ChildOutcome::Blocked);
     let ended = |cluster: &mut Cluster| {
         displaced(cluster);
         child_ends(cluster, Status::Completed);
     };
-    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
     check(ended, fate, fate);
 }
 
@@ -276,7 +278,7 @@ fn a_child_whose_failure_has_stayed_through_a_rewind_is_rewound_by_the_next() {
         };
         cluster.turn(PARENT, vec![(3, end)]);
     };
-    check(story, ChildFate::Rewound, LOST);
+    check(story, ChildOutcome::Rewound, LOST);
 }
 
 #[test]
@@ -288,8 +290,8 @@ fn a_child_that_has_blocked_a_call_gives_its_result_only_to_an_equal_one() {
             child_ends(cluster, Status::Completed);
         }
     };
-    check(story("a"), ChildFate::GivesResult, LOST);
-    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    check(story("a"), ChildOutcome::GivesResult, LOST);
+    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
     check(story("b"), fate, fate);
 }
 
@@ -307,7 +309,7 @@ fn a_child_of_an_earlier_generation_gives_no_result() {
         parent_fails(cluster);
         child_ends(cluster, Status::Completed);
     };
-    let fate = ChildFate::StartsAgain(Restart::Replaced);
+    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
     check(story, fate, fate);
 }
 
@@ -341,7 +343,7 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
     let turn = cluster.take(PARENT).expect("ready");
     succeed(&mut cluster, "Charge");
     wake(&mut cluster, PARENT);
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided {
             id: 6,
             action: end(Status::Failed),
@@ -356,11 +358,11 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
         ..InlineLimit::DEFAULT
     };
     let batch = cluster.take_batch(ENTITY).expect("ready");
-    let answer = BatchAnswer {
+    let answer = BatchResponse {
         results: vec![OperationResult::Completed(None)],
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
-    let Verdict::Commit(complete) = cluster.judge(&batch.context, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
         panic!("everything was done");
     };
     apply(&mut cluster, Command::CompleteBatch(complete));
@@ -412,7 +414,7 @@ fn kept_of_late_results(count: i32, bytes: usize, early: i32) -> usize {
     for complete in completions.by_ref().take(early as usize) {
         apply(&mut cluster, complete);
     }
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided {
             id: count + 1,
             action: end(Status::Failed),

@@ -11,7 +11,7 @@ use longhaul_engine::instance::InboxMessage;
 use longhaul_engine::lists::queue;
 use longhaul_engine::message::{Message, MessageBody};
 use longhaul_engine::rewind::RewindOptions;
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_engine::{Command, Dialect, EventObstacle, FeatureLevel, LateEvents, Reply, Status};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_types::ExecutionId;
@@ -33,9 +33,9 @@ fn leased(level: FeatureLevel) -> (Cluster, Turn) {
 
 fn end(cluster: &mut Cluster, turn: &Turn, status: Status) {
     let action = complete(status);
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: vec![Decided { id: 9, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     assert_eq!(cluster.answer(turn, answer).reply, Reply::Done);
 }
@@ -409,7 +409,7 @@ fn the_blob_of_a_kept_event_survives_the_failure_and_the_rewind_but_not_a_purge(
 #[test]
 fn a_rewind_removes_only_a_suspension_that_has_not_ended() {
     let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
-    cluster.answer(&turn, Answer::default());
+    cluster.answer(&turn, TurnResponse::default());
     let key = Cluster::key("x");
     let suspend = || Command::Suspend {
         key: key.clone(),

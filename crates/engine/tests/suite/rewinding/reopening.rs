@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use longhaul_engine::command::DueTimer;
-use longhaul_engine::rewind::{Before, ChildFate, FromStep, Obstacle, RewindOptions};
-use longhaul_engine::turn::{Action, Answer, Decided};
+use longhaul_engine::rewind::{Before, ChildOutcome, FromStep, Obstacle, RewindOptions};
+use longhaul_engine::turn::{Action, Decided, TurnResponse};
 use longhaul_engine::{Command, Dialect, FeatureLevel, InstanceView, Reply, RequestId, Status};
 use longhaul_proto::sidecar::history_event::EventType;
 
@@ -268,7 +268,7 @@ fn with_child() -> Cluster {
 }
 
 /// Reopens the order, and checks that its child continues with the shipment. Returns the fate that the plan has foretold.
-fn revive(mut cluster: Cluster) -> ChildFate {
+fn revive(mut cluster: Cluster) -> ChildOutcome {
     let plan = cluster.plan(ORDER, &reopen()).expect("possible");
     let view = InstanceView::of(&Cluster::key("kid"), cluster.live("kid"));
     let fate = plan.children[0].fate(&cluster.view(ORDER), Some(&view));
@@ -286,13 +286,13 @@ fn revive(mut cluster: Cluster) -> ChildFate {
 fn a_terminated_child_continues_when_its_parent_is_reopened() {
     let mut cluster = with_child();
     cluster.terminate_at_once(ORDER, true);
-    assert_eq!(revive(cluster), ChildFate::Reopened);
+    assert_eq!(revive(cluster), ChildOutcome::Reopened);
 
     // The child was terminated first, and has failed its parent.
     let mut cluster = with_child();
     cluster.terminate_at_once("kid", false);
     cluster.turn(ORDER, vec![(2, complete(Status::Failed))]);
-    assert_eq!(revive(cluster), ChildFate::Reopened);
+    assert_eq!(revive(cluster), ChildOutcome::Reopened);
 
     // The child's termination still waits for a worker.
     let mut cluster = with_child();
@@ -303,7 +303,7 @@ fn a_terminated_child_continues_when_its_parent_is_reopened() {
     };
     cluster.apply(0, terminate);
     cluster.turn(ORDER, vec![(2, complete(Status::Terminated))]);
-    assert_eq!(revive(cluster), ChildFate::Continues);
+    assert_eq!(revive(cluster), ChildOutcome::Continues);
 }
 
 const LEDGER: &str = "@ledger@main";
@@ -330,12 +330,12 @@ fn gone_on(level: FeatureLevel, is_recorded: bool, recurse: bool) -> Cluster {
         child("order:0004"),
         activity("Ship"),
     ];
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: (2..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     cluster.answer(&turn, answer);
     cluster

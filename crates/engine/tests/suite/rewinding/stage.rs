@@ -1,6 +1,6 @@
 //! Short forms of the decisions and results that the tests of handovers and of reopening need.
 
-use longhaul_engine::batch::{BatchAnswer, OperationResult, Verdict};
+use longhaul_engine::batch::{BatchDecision, BatchResponse, OperationResult};
 use longhaul_engine::history::event;
 use longhaul_engine::rewind::RewindOptions;
 use longhaul_engine::turn::{Action, OperationRequest};
@@ -110,11 +110,11 @@ impl Cluster {
             Ok(()) => OperationResult::Completed(None),
             Err(why) => OperationResult::Failed(event::failure_details("E", why)),
         };
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results: batch.events.iter().map(result).collect(),
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
-        let Verdict::Commit(complete) = self.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = self.judge(&batch.context, answer) else {
             panic!("everything was done");
         };
         self.apply(

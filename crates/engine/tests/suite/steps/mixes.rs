@@ -377,7 +377,7 @@ fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> 
 /// Adds to a mix what the model does not describe: clocks that go back, rejected actions, answers that consume nothing,
 /// forced turns, and starts without an id.
 pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> {
-    let rejected = work_of(prop_oneof![Just(Choice::Refused), choice()].boxed());
+    let rejected = work_of(prop_oneof![Just(Choice::Rejected), choice()].boxed());
     let idle_turn = turn_work().prop_map(|work| TurnWork {
         processed: Some(0),
         ..work

@@ -220,7 +220,7 @@ pub(crate) enum Choice {
         version: bool,
     },
     /// An action that the server does not accept.
-    Refused,
+    Rejected,
 }
 
 /// A worker's answer to a batch.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use longhaul_engine::batch::{self, BatchAnswer, BatchContext, Verdict, take_batch};
+use longhaul_engine::batch::{self, BatchContext, BatchDecision, BatchResponse, take_batch};
 use longhaul_engine::command::{Batch, CreateInstance, ReusePolicy};
 use longhaul_engine::dispatch::{self, Turn};
 use longhaul_engine::effects::Outcome;
@@ -13,7 +13,7 @@ use longhaul_engine::mem::MemTables;
 use longhaul_engine::message::{Creation, Message, MessageBody};
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, RewindPlan, Subject};
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::turn::{Action, Answer, Decided, decide};
+use longhaul_engine::turn::{Action, Decided, TurnResponse, decide};
 use longhaul_engine::{Command, Entity, FeatureLevel, Instance, InstanceKey, Reply, Tables, apply};
 use longhaul_proto::sidecar::HistoryEvent;
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionCount, PartitionId, Timestamp};
@@ -138,7 +138,7 @@ impl Cluster {
     }
 
     /// Commits a worker's answer to a turn.
-    pub(crate) fn answer(&mut self, turn: &Turn, answer: Answer) -> Outcome {
+    pub(crate) fn answer(&mut self, turn: &Turn, answer: TurnResponse) -> Outcome {
         let now = self.now;
         let command = decide(&turn.context, answer, now, &mut || self.fresh());
         self.apply(
@@ -150,12 +150,12 @@ impl Cluster {
     /// Takes the instance's turn and answers with these actions.
     pub(crate) fn turn(&mut self, id: &str, actions: Vec<(i32, Action)>) -> Outcome {
         let turn = self.take(id).expect("a turn is ready");
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions
                 .into_iter()
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         self.answer(&turn, answer)
     }
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Decides what to do with a worker's answer to a batch.
-    pub(crate) fn judge(&mut self, context: &BatchContext, answer: BatchAnswer) -> Verdict {
+    pub(crate) fn judge(&mut self, context: &BatchContext, answer: BatchResponse) -> BatchDecision {
         let now = self.now;
         batch::decide(context, answer, now, &mut || self.fresh())
     }

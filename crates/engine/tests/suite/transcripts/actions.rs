@@ -70,7 +70,7 @@ pub(crate) fn action(text: &str, now: Timestamp) -> Decided {
             version: line.text("version"),
             carryover: line.all("carry").map(|it| carried(it, now)).collect(),
         },
-        "refused" => Action::Refused(line.word(2).to_owned()),
+        "refused" => Action::Rejected(line.word(2).to_owned()),
         verb => panic!("{verb:?} is no action"),
     };
     Decided {

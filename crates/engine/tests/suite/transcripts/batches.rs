@@ -1,17 +1,17 @@
 //! Parses the lines under `batch` and `answer-batch`: the results of an entity's operations.
 
-use longhaul_engine::batch::{BatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{BatchResponse, EntityAction, OperationResult};
 use longhaul_types::Timestamp;
 
 use super::line::{Line, moment};
 
 /// Parses `done result=1`, `failed failure=Type:text`, `signal @b@2 add input=1`, `start ID NAME`, `state 5`. The last
 /// `state` line gives the state; without one, there is none.
-pub(crate) fn batch_answer(line: &Line, lines: &[&str], now: Timestamp) -> BatchAnswer {
-    let mut answer = BatchAnswer {
+pub(crate) fn batch_answer(line: &Line, lines: &[&str], now: Timestamp) -> BatchResponse {
+    let mut answer = BatchResponse {
         failure: line.failure(),
         requires_state: line.has("stateless"),
-        ..BatchAnswer::default()
+        ..BatchResponse::default()
     };
     for text in lines {
         let line = Line::parse(text);

@@ -19,7 +19,7 @@ pub(crate) fn reply(reply: &Reply) -> String {
         Reply::Stale => "stale".to_owned(),
         Reply::NotEnded(is) => format!("not ended, {}", status(*is)),
         Reply::NotFailed(is) => format!("not failed, {}", status(*is)),
-        Reply::Refused => "refused".to_owned(),
+        Reply::Rejected => "refused".to_owned(),
         Reply::Purged { count, live } => format!("purged {count}, {live} live"),
         Reply::Received { through } => format!("received through {through}"),
     }

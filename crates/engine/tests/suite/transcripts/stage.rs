@@ -28,11 +28,11 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_engine::batch::{Batch, Verdict, give_up};
+use longhaul_engine::batch::{Batch, BatchDecision, give_up};
 use longhaul_engine::command::{DueOperation, DueTimer};
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::effects::Outcome;
-use longhaul_engine::turn::Answer;
+use longhaul_engine::turn::TurnResponse;
 use longhaul_engine::{Command, Entity, FeatureLevel, InstanceKey, outstanding};
 
 use super::actions::action;
@@ -188,7 +188,7 @@ impl Stage {
             return "no such turn is out\n".to_owned();
         };
         let now = self.cluster.now;
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions.iter().map(|text| action(text, now)).collect(),
             custom_status: line.bytes("custom"),
             trace: line.bytes("trace"),
@@ -218,9 +218,9 @@ impl Stage {
         };
         let answer = batch_answer(line, results, self.cluster.now);
         match self.cluster.judge(&batch.context, answer) {
-            Verdict::Commit(complete) => self.apply(Command::CompleteBatch(complete), &batch),
-            Verdict::Again => "again at once\n".to_owned(),
-            Verdict::Later(reason) => {
+            BatchDecision::Commit(complete) => self.apply(Command::CompleteBatch(complete), &batch),
+            BatchDecision::Again => "again at once\n".to_owned(),
+            BatchDecision::Later(reason) => {
                 let reason = reason.map(|it| format!(": {}", failure_text(&failure(&it))));
                 format!("again later{}\n", reason.unwrap_or_default())
             }

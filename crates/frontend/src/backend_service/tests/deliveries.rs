@@ -19,17 +19,17 @@ async fn trap_93_only_the_last_answer_may_be_repeated() {
             completion_count: 1,
             ..first.clone()
         };
-        let refused = client.complete_orchestration_work_item(counted).await;
-        let refused = refused.expect_err("not leased");
-        assert_eq!(refused.code(), Code::NotFound);
+        let rejected = client.complete_orchestration_work_item(counted).await;
+        let rejected = rejected.expect_err("not leased");
+        assert_eq!(rejected.code(), Code::NotFound);
         let text = format!("Work item '{token}' with completion count '1' not found");
-        assert!(refused.message().starts_with(&text), "{refused:?}");
+        assert!(rejected.message().starts_with(&text), "{rejected:?}");
 
         add(&mut client, id, raised("Go")).await.expect("raised");
         let (turn, next) = host.turn().await;
         host.complete(answer(&turn, &next)).await;
-        let refused = client.complete_orchestration_work_item(first).await;
-        assert_eq!(refused.expect_err("long over").code(), Code::NotFound);
+        let rejected = client.complete_orchestration_work_item(first).await;
+        assert_eq!(rejected.expect_err("long over").code(), Code::NotFound);
         // Trap 95: releasing or abandoning a completed item is not an error.
         let released =
             client.release_orchestration_work_item(ReleaseOrchestrationWorkItemRequest {
@@ -73,36 +73,36 @@ async fn an_activity_has_one_result_and_it_is_its_own() {
             }),
         )),
     };
-    let refused = client.complete_activity_work_item(completed(4)).await;
+    let rejected = client.complete_activity_work_item(completed(4)).await;
     assert_eq!(
-        refused.expect_err("another one").code(),
+        rejected.expect_err("another one").code(),
         Code::InvalidArgument
     );
     client
         .complete_activity_work_item(completed(3))
         .await
         .expect("committed");
-    let refused = client.complete_activity_work_item(completed(3)).await;
-    let refused = refused.expect_err("it is over");
-    assert_eq!(refused.code(), Code::NotFound);
-    assert!(refused.message().contains(&token), "{refused:?}");
+    let rejected = client.complete_activity_work_item(completed(3)).await;
+    let rejected = rejected.expect_err("it is over");
+    assert_eq!(rejected.code(), Code::NotFound);
+    assert!(rejected.message().contains(&token), "{rejected:?}");
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_impossible_turn_is_refused_and_the_item_stays_leased() {
+async fn an_impossible_turn_is_rejected_and_the_item_stays_leased() {
     let node = node().await;
     let mut client = node.backend();
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
     let no_beginning = taken(&[], &token);
-    let refused = client.complete_orchestration_work_item(no_beginning).await;
-    let refused = refused.expect_err("it does not begin");
-    assert_eq!(refused.code(), Code::InvalidArgument);
+    let rejected = client.complete_orchestration_work_item(no_beginning).await;
+    let rejected = rejected.expect_err("it does not begin");
+    assert_eq!(rejected.code(), Code::InvalidArgument);
     assert!(
-        refused.message().contains("executionStarted"),
-        "{refused:?}"
+        rejected.message().contains("executionStarted"),
+        "{rejected:?}"
     );
     host.complete(ending(answer(&turn, &token))).await;
     node.stop().await;

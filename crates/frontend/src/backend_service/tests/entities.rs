@@ -198,7 +198,7 @@ async fn a_classic_signal_that_is_sent_twice_is_one() {
     node.stop().await;
 }
 
-/// The client has the refused state in its memory, and would run the next operation on it.
+/// The client has the rejected state in its memory, and would run the next operation on it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_that_is_too_large_ends_the_session_and_holds_one_signal() {
     let node = node().await;

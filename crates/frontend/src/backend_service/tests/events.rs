@@ -39,9 +39,9 @@ async fn instances_are_steered_by_events() {
     );
     assert_eq!(ended.output.as_deref(), Some("enough"));
     let rewound = EventType::ExecutionRewound(ExecutionRewoundEvent::default());
-    let refused = add(&mut client, "b", event(-1, rewound)).await;
+    let rejected = add(&mut client, "b", event(-1, rewound)).await;
     assert_eq!(
-        refused.expect_err("it has not failed").code(),
+        rejected.expect_err("it has not failed").code(),
         Code::FailedPrecondition
     );
     let started = EventType::ExecutionStarted(ExecutionStartedEvent {

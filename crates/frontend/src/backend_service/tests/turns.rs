@@ -193,7 +193,7 @@ fn large_next_input(answer: &mut TurnCompletion) {
     answer.new_history = vec![event(-1, started)];
 }
 
-/// If the call were refused, the client would compute the same turn again and again.
+/// If the call were rejected, the client would compute the same turn again and again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_that_cannot_be_committed_fails_its_orchestration() {
     let node = Node::start(Config {

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::*;
 
-fn answer(result: EntityBatchResult) -> BatchAnswer {
+fn answer(result: EntityBatchResult) -> BatchResponse {
     batch_answer(result, &Limits::of_payload(8)).expect("valid")
 }
 
@@ -180,7 +180,7 @@ fn a_result_that_cannot_be_kept_fails_its_operation_alone() {
 }
 
 #[test]
-fn other_invalid_parts_refuse_the_completion() {
+fn other_invalid_parts_reject_the_completion() {
     let bad_time = Some(prost_types::Timestamp {
         seconds: 0,
         nanos: -1,
@@ -265,22 +265,22 @@ fn other_invalid_parts_refuse_the_completion() {
             entity_state,
             ..Default::default()
         };
-        let refusal = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
-        let text = decoded(&failure(&refusal)).error_message;
+        let rejection = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let text = decoded(&failure(&rejection)).error_message;
         assert!(text.contains(expected), "{text}");
     }
 }
 
 #[test]
-fn only_the_refusal_of_a_payload_has_the_cause_for_that() {
+fn only_the_rejection_of_a_payload_has_the_cause_for_that() {
     let cause = |entity_state: &str, actions| {
         let result = EntityBatchResult {
             actions: vec![OperationAction::default(); actions],
             entity_state: Some(entity_state.into()),
             ..Default::default()
         };
-        let refusal = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
-        let details = decoded(&failure(&refusal));
+        let rejection = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let details = decoded(&failure(&rejection));
         assert_eq!(details.error_type, "InvalidEntityAnswer");
         details.inner_failure.map(|it| it.error_type)
     };

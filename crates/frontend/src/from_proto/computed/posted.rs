@@ -32,7 +32,7 @@ pub(crate) fn posted(
     now: Timestamp,
     limits: &Limits,
 ) -> Result<(ClientMessage, Dialect), RuleViolation> {
-    let event = event.ok_or_else(|| SENT_EVENT.refuse(&EVENT_KIND, "none"))?;
+    let event = event.ok_or_else(|| SENT_EVENT.reject(&EVENT_KIND, "none"))?;
     let target = instance.instance_id;
     let mut dialect = Dialect::Framework;
     let content = match event.event_type.clone() {
@@ -111,7 +111,7 @@ pub(crate) fn posted(
             | EventType::EntityLockGranted(_),
         ) => Content::Event(inbound(event, now)),
         Some(_) | None => {
-            return Err(SENT_EVENT.refuse(&EVENT_KIND, "clients cannot send events of this type"));
+            return Err(SENT_EVENT.reject(&EVENT_KIND, "clients cannot send events of this type"));
         }
     };
     let posted = ClientMessage {

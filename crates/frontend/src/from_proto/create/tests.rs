@@ -64,7 +64,7 @@ fn missing_ids_are_made_up_and_given_ones_kept() {
 }
 
 #[test]
-fn what_is_malformed_is_refused_with_a_sentence_that_names_it() {
+fn what_is_malformed_is_rejected_with_a_sentence_that_names_it() {
     let long = || "x".repeat(1025);
     let cases = [
         (
@@ -420,7 +420,7 @@ fn what_is_as_large_as_may_be_is_taken() {
     for (change, part) in more {
         let mut request = full.clone();
         change(&mut request);
-        let refusal = convert(request).expect_err(part).to_string();
-        assert!(refusal.contains(part), "{refusal}");
+        let rejection = convert(request).expect_err(part).to_string();
+        assert!(rejection.contains(part), "{rejection}");
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn entity_message(
             parent: unlock.parent_instance_id.map(Into::into),
             target: unlock.target_instance_id.unwrap_or_default(),
         },
-        None => return Err(ENTITY_MESSAGE.refuse(&MESSAGE_UNKNOWN, "")),
+        None => return Err(ENTITY_MESSAGE.reject(&MESSAGE_UNKNOWN, "")),
     })
 }
 
@@ -58,7 +58,7 @@ fn entities(lock_set: Vec<String>) -> Result<Vec<String>, RuleViolation> {
         .iter()
         .find(|entity| InstanceId::parse_entity(entity).is_err())
     {
-        Some(bad) => Err(LOCK_SET.refuse(&ID_NOT_ENTITY, format_args!("{bad:?}"))),
+        Some(bad) => Err(LOCK_SET.reject(&ID_NOT_ENTITY, format_args!("{bad:?}"))),
         None => Ok(lock_set),
     }
 }

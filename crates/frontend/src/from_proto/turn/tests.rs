@@ -12,7 +12,7 @@ const NOW: Timestamp = Timestamp {
     nanos: 5,
 };
 
-fn respond(response: OrchestratorResponse) -> Answer {
+fn respond(response: OrchestratorResponse) -> TurnResponse {
     answer(response, NOW, &Limits::of_payload(8))
 }
 
@@ -30,9 +30,9 @@ fn act(kind: OrchestratorActionType) -> Action {
     decided.action
 }
 
-fn refusal(kind: OrchestratorActionType) -> String {
+fn rejection(kind: OrchestratorActionType) -> String {
     match act(kind) {
-        Action::Refused(reason) => reason,
+        Action::Rejected(reason) => reason,
         action => panic!("not refused: {action:?}"),
     }
 }
@@ -246,7 +246,7 @@ fn only_a_terminal_status_or_a_new_generation_ends_an_execution() {
         assert_eq!(debug(&action), debug(&expected));
     }
     for status in [0, 6, 7, 8, -1] {
-        let reason = refusal(OrchestratorActionType::CompleteOrchestration(complete(
+        let reason = rejection(OrchestratorActionType::CompleteOrchestration(complete(
             status,
         )));
         assert!(reason.contains(&format!("status {status}")), "{reason}");
@@ -471,7 +471,7 @@ fn what_cannot_be_done_fails_the_orchestration_with_the_reason() {
         ),
     ];
     for (kind, expected) in cases {
-        let reason = refusal(kind);
+        let reason = rejection(kind);
         assert!(
             reason.contains(expected),
             "{reason:?} should say {expected:?}"
@@ -480,7 +480,7 @@ fn what_cannot_be_done_fails_the_orchestration_with_the_reason() {
 }
 
 #[test]
-fn an_action_without_a_known_type_is_refused() {
+fn an_action_without_a_known_type_is_rejected() {
     // Field 12 is an action that this server does not know.
     let action = OrchestratorAction::decode(&[8, 3, 0x62, 0][..]).expect("decodes");
     let answer = respond(OrchestratorResponse {
@@ -491,7 +491,7 @@ fn an_action_without_a_known_type_is_refused() {
         &answer.actions[..],
         [Decided {
             id: 3,
-            action: Action::Refused(_)
+            action: Action::Rejected(_)
         }]
     ));
 }
@@ -519,14 +519,14 @@ fn the_count_of_events_counts_only_in_a_whole_answer_or_its_first_part() {
     assert!(matches!(
         &negative.actions[..],
         [Decided {
-            action: Action::Refused(_),
+            action: Action::Rejected(_),
             ..
         }]
     ));
 }
 
 #[test]
-fn custom_status_and_trace_are_taken_over_and_too_large_a_status_is_refused() {
+fn custom_status_and_trace_are_taken_over_and_too_large_a_status_is_rejected() {
     let trace = OrchestrationTraceContext {
         span_id: Some("s".into()),
         span_start_time: Some(prost_types::Timestamp {
@@ -541,22 +541,22 @@ fn custom_status_and_trace_are_taken_over_and_too_large_a_status_is_refused() {
     });
     assert_eq!(got.custom_status.as_deref(), Some(&b"\"\""[..]));
     assert_eq!(got.trace.as_deref(), Some(trace.encode_to_vec().as_slice()));
-    let refused = respond(OrchestratorResponse {
+    let rejected = respond(OrchestratorResponse {
         custom_status: Some("123456789".into()),
         ..Default::default()
     });
-    assert!(refused.custom_status.is_none());
+    assert!(rejected.custom_status.is_none());
     assert!(matches!(
-        &refused.actions[..],
+        &rejected.actions[..],
         [Decided {
-            action: Action::Refused(_),
+            action: Action::Rejected(_),
             ..
         }]
     ));
 }
 
 #[test]
-fn an_answer_that_does_too_much_is_refused_as_a_whole() {
+fn an_answer_that_does_too_much_is_rejected_as_a_whole() {
     let limits = Limits {
         actions: 3,
         ..Limits::default()
@@ -577,23 +577,23 @@ fn an_answer_that_does_too_much_is_refused_as_a_whole() {
         })
     };
     assert_eq!(whole(timers(3), &limits).actions.len(), 3);
-    let refused_whole = whole(timers(4), &limits);
-    assert_eq!(refused_whole.custom_status.as_deref(), Some(&b"\"s\""[..]));
+    let rejected_whole = whole(timers(4), &limits);
+    assert_eq!(rejected_whole.custom_status.as_deref(), Some(&b"\"s\""[..]));
     let [
         Decided {
-            action: Action::Refused(reason),
+            action: Action::Rejected(reason),
             ..
         },
-    ] = &refused_whole.actions[..]
+    ] = &rejected_whole.actions[..]
     else {
-        panic!("{refused_whole:?}")
+        panic!("{rejected_whole:?}")
     };
     assert!(
         reason.contains("actions has 4 entries") && reason.contains("limits.actions"),
         "{reason}"
     );
     let mut malformed = timers(4);
-    malformed.actions.push(refused("malformed".to_owned()));
+    malformed.actions.push(rejected("malformed".to_owned()));
     assert_eq!(
         whole(malformed, &limits).actions.len(),
         5,

@@ -106,7 +106,7 @@ async fn an_entity_lives_through_another_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_refused_there_is_refused_here() {
+async fn what_is_rejected_there_is_rejected_here() {
     let (node, neighbour) = Node::start_beside(Config::default()).await;
     let mut client = neighbour.client();
     let raise = |id: &str| RaiseEventRequest {

@@ -53,8 +53,8 @@ async fn one_is_purged_once_it_has_ended() {
         is_orchestration: true,
         ..one("a")
     };
-    let refused = purge(&mut client, insisting).await.expect_err("it is live");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
+    let rejected = purge(&mut client, insisting).await.expect_err("it is live");
+    assert_eq!(rejected.code(), Code::FailedPrecondition);
     assert_eq!(
         status(&mut client, "a").await,
         Some(OrchestrationStatus::Pending)
@@ -208,9 +208,9 @@ async fn a_tree_is_purged_as_a_whole_once_all_of_it_has_ended() {
         is_orchestration: true,
         ..with_descendants(one("parent"))
     };
-    let refused = purge(&mut client, insisting.clone()).await;
+    let rejected = purge(&mut client, insisting.clone()).await;
     assert_eq!(
-        refused.expect_err("a child is live").code(),
+        rejected.expect_err("a child is live").code(),
         Code::FailedPrecondition
     );
     let at_once = SkipGracefulOrchestrationTerminationsRequest {

@@ -132,7 +132,7 @@ async fn a_page_never_exceeds_what_clients_accept() {
             continuation_token: token,
             ..Default::default()
         };
-        // The client refuses more than 4 MiB.
+        // The client rejects more than 4 MiB.
         let (states, next) = page(&mut client, query).await;
         assert_eq!(states.len(), 3);
         all.extend(states);

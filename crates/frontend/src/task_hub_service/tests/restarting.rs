@@ -19,10 +19,10 @@ async fn an_ended_instance_begins_again_under_its_id() {
     let node = Node::start(Config::default()).await;
     let mut client = node.client();
     start(&mut client, "a").await;
-    let refused = client.restart_instance(restart("a", false)).await;
-    let refused = refused.expect_err("it is live");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("is pending"), "{refused:?}");
+    let rejected = client.restart_instance(restart("a", false)).await;
+    let rejected = rejected.expect_err("it is live");
+    assert_eq!(rejected.code(), Code::FailedPrecondition);
+    assert!(rejected.message().contains("is pending"), "{rejected:?}");
 
     let before = state(&mut client, "a").await.expect("there");
     terminate(&mut client, "a").await;
@@ -71,12 +71,12 @@ async fn a_failed_instance_is_rewound_and_goes_on() {
         instance_id: "a".to_owned(),
         reason: Some("fixed".to_owned()),
     };
-    let refused = client
+    let rejected = client
         .rewind_instance(rewind())
         .await
         .expect_err("it is live");
-    assert_eq!(refused.code(), Code::FailedPrecondition);
-    assert!(refused.message().contains("not allowed"), "{refused:?}");
+    assert_eq!(rejected.code(), Code::FailedPrecondition);
+    assert!(rejected.message().contains("not allowed"), "{rejected:?}");
 
     let mut worker = Worker::connect(client.clone()).await;
     worker.turn(|_| vec![fails("Broken")]).await;

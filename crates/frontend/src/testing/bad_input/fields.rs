@@ -27,7 +27,7 @@ fn broken(world: &World, row: &'static Row, rule: &'static Rule, rpc: Rpc) -> Ve
     if *row == fields::MESSAGE {
         return messages::breaking(rule, rpc);
     }
-    if row.outcome == Outcome::RefusedOfItem {
+    if row.outcome == Outcome::RejectedOfItem {
         // No work item is leased in these tests.
         return Vec::new();
     }
@@ -44,12 +44,12 @@ fn broken(world: &World, row: &'static Row, rule: &'static Rule, rpc: Rpc) -> Ve
             name: format!("{}{what}", title(rpc, row.field, rule)),
             request: request(rpc, framed(&message)),
             expected: match row.outcome_of(rpc) {
-                Outcome::Refused | Outcome::RefusedOfItem => {
-                    Expected::Refused(rule.code, said(row, rule))
+                Outcome::Rejected | Outcome::RejectedOfItem => {
+                    Expected::Rejected(rule.code, said(row, rule))
                 }
                 // The token is stale, and therefore nothing can fail. Clients that compute turns get an error.
                 Outcome::Fails(_) if fields::WORK_TOKEN.rpcs.contains(&rpc) => {
-                    Expected::Refused(rules::NO_WORK_ITEM.code, Vec::new())
+                    Expected::Rejected(rules::NO_WORK_ITEM.code, Vec::new())
                 }
                 Outcome::Fails(_) => Expected::Fine,
             },

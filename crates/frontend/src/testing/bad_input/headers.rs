@@ -60,7 +60,7 @@ pub(super) fn breaking(row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Case> {
             Case {
                 name: format!("{}{what}", title(rpc, row.field, rule)),
                 request,
-                expected: Expected::Refused(rule.code, vec![said.clone()]),
+                expected: Expected::Rejected(rule.code, vec![said.clone()]),
             }
         })
         .collect()
@@ -140,7 +140,7 @@ fn expired() -> Vec<Case> {
             cases.push(Case {
                 name: format!("{}: waiting for {timeout}", rpc.name()),
                 request,
-                expected: Expected::Refused(Code::DeadlineExceeded, vec![]),
+                expected: Expected::Rejected(Code::DeadlineExceeded, vec![]),
             });
         }
     }

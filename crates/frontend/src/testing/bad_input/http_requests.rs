@@ -65,7 +65,7 @@ pub(super) fn cases() -> Vec<Case> {
         it.headers_mut().remove("te");
     }));
     for path in ["Nothing", "hello", "Hello/", "", "..%2f..%2fetc%2fpasswd"] {
-        let unimplemented = Expected::Refused(Code::Unimplemented, vec![]);
+        let unimplemented = Expected::Rejected(Code::Unimplemented, vec![]);
         let what = format!("under the name {path:?}");
         cases.push(changed(hello, &what, unimplemented, |it| {
             let uri = format!("http://node/TaskHubSidecarService/{path}");
@@ -80,7 +80,7 @@ pub(super) fn cases() -> Vec<Case> {
     cases.push(Case {
         name: "GetInstance: a second message".to_owned(),
         request: request(Rpc::GetInstance, twice),
-        expected: Expected::Refused(Code::InvalidArgument, vec!["More than one".to_owned()]),
+        expected: Expected::Rejected(Code::InvalidArgument, vec!["More than one".to_owned()]),
     });
     cases
 }

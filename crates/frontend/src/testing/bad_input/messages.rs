@@ -53,7 +53,7 @@ pub(super) fn breaking(rule: &Rule, rpc: Rpc) -> Vec<Case> {
             Case {
                 name: format!("{}{what}", title(rpc, fields::MESSAGE.field, rule)),
                 request,
-                expected: Expected::Refused(rule.code, vec![]),
+                expected: Expected::Rejected(rule.code, vec![]),
             }
         })
         .collect()
@@ -170,7 +170,7 @@ pub(super) fn cases() -> Vec<Case> {
             let what = format!("{} is not UTF-8", path.join("."));
             let mut case = undecoded(*rpc, what, &message);
             if is_event_of_a_turn(*rpc, path[0]) {
-                case.expected = Expected::Refused(rules::NO_WORK_ITEM.code, vec![]);
+                case.expected = Expected::Rejected(rules::NO_WORK_ITEM.code, vec![]);
             }
             cases.push(case);
         }
@@ -203,7 +203,7 @@ fn undecoded(rpc: Rpc, what: String, message: &[u8]) -> Case {
     Case {
         name: format!("{}: {what}", rpc.name()),
         request: request(rpc, framed(message)),
-        expected: Expected::Refused(Code::InvalidArgument, vec![]),
+        expected: Expected::Rejected(Code::InvalidArgument, vec![]),
     }
 }
 

@@ -42,7 +42,7 @@ struct Case {
 #[derive(Debug, Clone)]
 enum Expected {
     /// This gRPC status, with a message that contains these texts.
-    Refused(Code, Vec<String>),
+    Rejected(Code, Vec<String>),
     /// OK: it only looks bad.
     Fine,
     /// This HTTP status.
@@ -53,7 +53,7 @@ impl Expected {
     /// Describes how the result differs from the expected one; `None` if it does not.
     fn difference(&self, answered: &CallResponse) -> Option<String> {
         let fits = match self {
-            Self::Refused(code, parts) => answered.status.as_ref().is_some_and(|status| {
+            Self::Rejected(code, parts) => answered.status.as_ref().is_some_and(|status| {
                 status.code() == *code && parts.iter().all(|part| status.message().contains(part))
             }),
             Self::Fine => answered.code() == Some(Code::Ok),
@@ -67,7 +67,7 @@ impl Expected {
 const CASES_MIN: usize = 700;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_input_is_refused_changes_nothing_and_costs_no_connection() {
+async fn bad_input_is_rejected_changes_nothing_and_costs_no_connection() {
     let node = Node::start(world::config()).await;
     let connection = node.connect().await;
     let world = World::make(&connection).await;
@@ -116,7 +116,7 @@ async fn is_alive(connection: &Connection) -> bool {
     connection.call(Rpc::Hello, &[]).await.code() == Some(Code::Ok)
 }
 
-/// The refusals in the other tests only prove something if the same requests without the mistakes are accepted.
+/// The rejections in the other tests only prove something if the same requests without the mistakes are accepted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_requests_that_are_spoilt_are_good_ones() {
     let node = Node::start(world::config()).await;
@@ -175,8 +175,8 @@ async fn every_rule_of_the_table_is_broken_in_every_call() {
         .collect();
     for row in ALL {
         for rule in row.rules {
-            let refused = |rpc: &&Rpc| row.outcome_of(**rpc) == Outcome::Refused;
-            for rpc in row.rpcs.iter().filter(refused) {
+            let rejected = |rpc: &&Rpc| row.outcome_of(**rpc) == Outcome::Rejected;
+            for rpc in row.rpcs.iter().filter(rejected) {
                 let name = title(*rpc, row.field, rule);
                 let is_there = names.iter().any(|it| it.starts_with(&name));
                 assert!(is_there, "no case begins with {name:?}");

@@ -220,7 +220,7 @@ fn no_field_takes_the_syntax_of_other_products_for_a_value_without_a_word() {
 }
 
 #[test]
-fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
+fn spellings_that_cannot_be_meant_as_they_would_be_read_are_rejected() {
     for (text, says, hint) in [
         (
             "error:a OR error:b",
@@ -277,14 +277,14 @@ fn spellings_that_cannot_be_meant_as_they_would_be_read_are_refused() {
             "created>-1h",
         ),
     ] {
-        let refusal = Filter::parse(text, &clock()).expect_err(text);
-        assert!(refusal.reason.contains(says), "{text}: {refusal:?}");
-        assert!(refusal.hint.contains(hint), "{text}: {refusal:?}");
+        let rejection = Filter::parse(text, &clock()).expect_err(text);
+        assert!(rejection.reason.contains(says), "{text}: {rejection:?}");
+        assert!(rejection.hint.contains(hint), "{text}: {rejection:?}");
     }
 }
 
 #[test]
-fn ambiguous_spellings_get_a_warning_in_a_search_and_are_refused_in_a_job() {
+fn ambiguous_spellings_get_a_warning_in_a_search_and_are_rejected_in_a_job() {
     for (text, says) in [
         (
             "input:[1,2]",
@@ -318,15 +318,18 @@ fn ambiguous_spellings_get_a_warning_in_a_search_and_are_refused_in_a_job() {
         let filter = parse(text);
         let warnings = warnings(&filter);
         assert!(warnings.concat().contains(says), "{text}: {warnings:?}");
-        let refusal = Filter::parse_unambiguous(text, &clock()).expect_err(text);
-        assert!(refusal.reason.contains(&warnings[0]), "{text}: {refusal:?}");
+        let rejection = Filter::parse_unambiguous(text, &clock()).expect_err(text);
+        assert!(
+            rejection.reason.contains(&warnings[0]),
+            "{text}: {rejection:?}"
+        );
         let stored = Filter::parse_stored(text, &clock()).expect(text);
         assert_eq!(selection(&filter), selection(&stored), "{text}");
     }
 }
 
 #[test]
-fn filters_have_limits_and_refusals_are_short() {
+fn filters_have_limits_and_rejections_are_short() {
     let terms = |count| "-input:a ".repeat(count);
     let bytes = |count| format!("error:{}", "a".repeat(count - 6));
     assert_eq!(parse(&terms(TERMS_MAX)).terms.len(), TERMS_MAX);

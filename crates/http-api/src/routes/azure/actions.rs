@@ -154,7 +154,7 @@ pub(super) async fn add_events(
     for (id, event) in events {
         match apply(&api, &caller, &hub, id.clone(), event).await {
             Ok(()) => {}
-            Err(refusal) if refusal.code() == ErrorCode::Unavailable => return Err(refusal),
+            Err(rejection) if rejection.code() == ErrorCode::Unavailable => return Err(rejection),
             Err(_) => failed.push(id),
         }
     }

@@ -112,7 +112,7 @@ async fn ping(
     let name = headers.get("x-taskhub").and_then(|name| name.to_str().ok());
     let need_not_exist = api.hubs().is_dynamic() || !caller.sees(name.unwrap_or("default"));
     match named {
-        Err(refusal) if refusal.code() == ErrorCode::NotFound && need_not_exist => {
+        Err(rejection) if rejection.code() == ErrorCode::NotFound && need_not_exist => {
             Ok(StatusCode::OK)
         }
         named => named.map(|_| StatusCode::OK),

@@ -140,7 +140,7 @@ fn a_lease_from_an_earlier_leader_has_lasted_at_least_so_long_and_may_hang() {
         "Export",
         ItemStatus {
             is_taken_over: true,
-            setbacks: 0,
+            failed_deliveries: 0,
             ..out()
         },
     )]);

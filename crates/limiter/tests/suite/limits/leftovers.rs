@@ -101,12 +101,12 @@ fn given_back_items_are_tried_again_oldest_first_whatever_their_priorities() {
 
 #[test]
 fn an_expired_permit_goes_to_an_item_for_which_a_stream_asks() {
-    let refused = Work {
+    let rejected = Work {
         is_given_back: true,
         ..UNCLAIMED
     };
     for limits in [limit(Need::Start, 1), limit(Need::Turn, 2)] {
-        for work in [UNCLAIMED, refused] {
+        for work in [UNCLAIMED, rejected] {
             for priority in [Priority::DEFAULT, Priority::FIRST] {
                 let mut cluster = Cluster::new(limits, NO_LIMITS);
                 for partition in 0..PARTITIONS {
@@ -138,7 +138,7 @@ fn given_back_items_of_another_tenant_do_not_take_the_turn_at_an_expired_permit(
 }
 
 #[test]
-fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_refused() {
+fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_rejected() {
     for class in [GIVEN_BACK.class, UNWANTED] {
         let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
         let place = Place::Since(0);

@@ -79,7 +79,7 @@ async fn a_backlog_gives_way_to_the_running_instances_of_other_partitions() {
                 .turn_lease(claim(&node, &mut stream).await)
                 .expect("leased");
             of_running
-                .complete_turn(lease, Answer::default())
+                .complete_turn(lease, TurnResponse::default())
                 .await
                 .expect("committed");
         }

@@ -15,10 +15,10 @@ async fn ahead_by_an_hour() -> Node {
     node
 }
 
-fn only(action: Action) -> Answer {
-    Answer {
+fn only(action: Action) -> TurnResponse {
+    TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     }
 }
 

@@ -223,7 +223,7 @@ async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() 
     completed.await.expect("committed");
     assert_eq!(waiting.next().await, None, "the worker has not answered");
 
-    let answer = longhaul_dispatch::TokenlessAnswer {
+    let answer = longhaul_dispatch::TokenlessResponse {
         digest: 0,
         is_repeated: false,
     };
@@ -259,7 +259,11 @@ async fn an_answer_fails_if_the_leader_ends_before_the_commit() {
     let completed = begun(partition.complete_activity(activity, result()).boxed());
     let turn = waiting.next().await.expect("the turn is early");
     let lease = partition.turn_lease(turn).expect("leased");
-    let answered = begun(partition.complete_turn(lease, Answer::default()).boxed());
+    let answered = begun(
+        partition
+            .complete_turn(lease, TurnResponse::default())
+            .boxed(),
+    );
     let retired = waiting.node.partitions.retire(PartitionId(0));
     let (answered, completed, ()) = futures::join!(answered, completed, retired);
     assert!(
@@ -321,9 +325,9 @@ async fn the_message_of_an_early_turn_is_committed_although_the_turn_is_held() {
             "A previous execution called X",
         )),
     };
-    let mismatch = Answer {
+    let mismatch = TurnResponse {
         actions: vec![Decided { id: 1, action }],
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let lease = partition.turn_lease(turn).expect("leased");
     let discarded = partition.complete_turn(lease, mismatch).await;

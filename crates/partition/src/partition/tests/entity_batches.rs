@@ -1,4 +1,4 @@
-//! Batches that are lost or refused come back smaller, and a signal that is at fault is held.
+//! Batches that are lost or rejected come back smaller, and a signal that is at fault is held.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use longhaul_dispatch::{Capabilities, Claimed, NextMismatch, StreamSpec, WorkKind, WorkerStream};
 use longhaul_engine::Command;
-use longhaul_engine::batch::{BatchAnswer, OperationResult};
+use longhaul_engine::batch::{BatchResponse, OperationResult};
 use longhaul_engine::history::entity_event::{self, OperationText};
 use longhaul_engine::history::event::{self, INBOUND};
 use longhaul_types::Timestamp;
@@ -99,18 +99,18 @@ impl Stage {
             let (batch, lease) = (names.join(" "), self.lease(&token));
             let failure = event::failure_details("Error", "no");
             let answer = match batch.contains("poison") {
-                true => BatchAnswer {
+                true => BatchResponse {
                     failure: Some(failure.clone()),
-                    ..BatchAnswer::default()
+                    ..BatchResponse::default()
                 },
-                false => BatchAnswer {
+                false => BatchResponse {
                     results: vec![OperationResult::Completed(None); names.len()],
                     state: Some(Bytes::from_static(b"state")),
-                    ..BatchAnswer::default()
+                    ..BatchResponse::default()
                 },
             };
             let done = match batch.contains("large") {
-                true => partition.refuse_batch(lease, failure).await,
+                true => partition.reject_batch(lease, failure).await,
                 false => partition.complete_batch(lease, answer).await,
             };
             done.expect("committed");
@@ -161,7 +161,7 @@ async fn an_inspection_lists_operations_until_they_are_committed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_signal_is_dropped_and_counted_only_once_an_operator_gives_up() {
+async fn a_rejected_signal_is_dropped_and_counted_only_once_an_operator_gives_up() {
     let mut stage = Stage::with("large").await;
     assert_eq!(stage.work_off().await, ["large"]);
     stage.restart().await;
@@ -182,8 +182,8 @@ async fn a_held_signal_is_offered_again_when_the_payload_limit_changes() {
     let mut worker = stage.worker();
     let (token, _) = Stage::claim(&mut worker).await;
     let (partition, failure) = (stage.partition(), event::failure_details("Error", "no"));
-    let refused = partition.refuse_batch(stage.lease(&token), failure);
-    refused.await.expect("held");
+    let rejected = partition.reject_batch(stage.lease(&token), failure);
+    rejected.await.expect("held");
     let patience = Duration::from_secs(60);
     assert!(timeout(patience, worker.next()).await.is_err());
     stage.0.members[0].partitions.retry_held_entities(HUB);
@@ -192,7 +192,7 @@ async fn a_held_signal_is_offered_again_when_the_payload_limit_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_batch_is_held_at_the_operation_at_fault_and_new_signals_are_rejected() {
+async fn a_rejected_batch_is_held_at_the_operation_at_fault_and_new_signals_are_rejected() {
     let stage = Stage::with("a large b").await;
     assert_eq!(stage.work_off().await, ["a large b", "a", "large"]);
     let new = stage.partition().propose(signal("new")).await;

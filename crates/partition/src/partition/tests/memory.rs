@@ -1,7 +1,7 @@
 //! The partitions of a node share their memory for commands and waiting work, and a full node can drain.
 
 use longhaul_engine::Status;
-use longhaul_engine::batch::{BatchAnswer, OperationResult};
+use longhaul_engine::batch::{BatchResponse, OperationResult};
 use longhaul_engine::command::ReusePolicy;
 use longhaul_engine::history::entity_event::{self, OperationText};
 
@@ -68,13 +68,13 @@ fn signal(entity: &str, request_id: &str, due: Option<Timestamp>) -> Command {
     }
 }
 
-/// Proposes a command to a stalled log, and gives up after a while. Returns the error if it was refused.
-async fn refusal(partition: &Partition, command: Command) -> Option<ProposeError> {
+/// Proposes a command to a stalled log, and gives up after a while. Returns the error if it was rejected.
+async fn rejection(partition: &Partition, command: Command) -> Option<ProposeError> {
     let outcome = tokio::time::timeout(Duration::from_millis(10), partition.propose(command)).await;
     outcome.ok().map(|it| it.expect_err("the log is stalled"))
 }
 
-/// Starts instances until one is refused. Returns the ids of the others.
+/// Starts instances until one is rejected. Returns the ids of the others.
 async fn fill(node: &Node) -> Vec<String> {
     let mut ids = Vec::new();
     for id in (0..1_000).map(|number| number.to_string()) {
@@ -90,12 +90,12 @@ async fn fill(node: &Node) -> Vec<String> {
 async fn answer_turn(node: &Node, actions: Vec<Action>) {
     let mut stream = node.stream(1);
     let lease = node.partition().turn_lease(claim(node, &mut stream).await);
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: (1..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let completed = node
         .partition()
@@ -111,7 +111,7 @@ async fn commands_of_callers_that_gave_up_count_for_all_partitions_until_they_ar
     node.stall(true);
     let mut accepted = 0;
     for id in (0..40).map(|number| number.to_string()) {
-        match refusal(&owner(&node, &id), large_start(&id, INPUT)).await {
+        match rejection(&owner(&node, &id), large_start(&id, INPUT)).await {
             None => accepted += 1,
             Some(error) => assert!(matches!(error, ProposeError::Overloaded), "{error}"),
         }
@@ -119,7 +119,7 @@ async fn commands_of_callers_that_gave_up_count_for_all_partitions_until_they_ar
     assert_eq!((accepted, memory.used() / INPUT), (9, 9));
 
     let partition = owner(&node, "0");
-    let event = refusal(&partition, raise("0", INPUT)).await;
+    let event = rejection(&partition, raise("0", INPUT)).await;
     assert!(
         matches!(
             event,
@@ -127,7 +127,7 @@ async fn commands_of_callers_that_gave_up_count_for_all_partitions_until_they_ar
         ),
         "{event:?}"
     );
-    assert!(refusal(&partition, terminate("0", INPUT)).await.is_none());
+    assert!(rejection(&partition, terminate("0", INPUT)).await.is_none());
 
     node.stall(false);
     until(|| memory.used() == 0).await;
@@ -145,14 +145,14 @@ async fn a_partition_whose_log_stands_still_leaves_memory_to_the_others() {
     };
     node.stall(true);
     for _ in 0..20 {
-        refusal(stuck, raise("a", INPUT)).await;
+        rejection(stuck, raise("a", INPUT)).await;
     }
     assert_eq!(node.partitions.memory().commands.used() / INPUT, 7);
-    assert!(refusal(other, raise("b", INPUT)).await.is_none());
+    assert!(rejection(other, raise("b", INPUT)).await.is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn waiting_work_of_all_partitions_refuses_only_new_records_until_it_has_drained() {
+async fn waiting_work_of_all_partitions_rejects_only_new_records_until_it_has_drained() {
     let node = small_node(4).await;
     let memory = node.partitions.memory();
     let propose = async |id: &str, command| owner(&node, id).propose(command).await;
@@ -290,10 +290,10 @@ async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
         let signal = signal("@a@b", request, None);
         partition.propose(signal).await.expect("committed");
         let lease = partition.batch_lease(claim(&node, &mut stream).await);
-        let answer = BatchAnswer {
+        let answer = BatchResponse {
             results: vec![OperationResult::Completed(None)],
             state: state.map(Bytes::from),
-            ..BatchAnswer::default()
+            ..BatchResponse::default()
         };
         partition
             .complete_batch(lease.expect("leased"), answer)
@@ -319,12 +319,12 @@ async fn is_answer_accepted(
 ) -> bool {
     let partition = node.partition();
     let lease = partition.turn_lease(lease);
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: (1..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     let outcome = partition
         .complete_turn(lease.expect("leased"), answer)
@@ -356,7 +356,7 @@ fn continues_as(version: &str) -> Action {
 }
 
 #[tokio::test(start_paused = true)]
-async fn turns_that_schedule_activities_of_ever_more_names_are_refused_until_some_have_ended() {
+async fn turns_that_schedule_activities_of_ever_more_names_are_rejected_until_some_have_ended() {
     let node = small_node(1).await;
     let partition = node.partition();
     for id in ["many", "one", "none"] {

@@ -249,7 +249,7 @@ async fn an_item_that_cannot_be_delivered_is_offered_again_after_a_delay() {
     // Other streams of that node may take it at once.
     until(|| !peers.ready(TWO).is_empty()).await;
     let (items, polled) = peers.claim(TWO, 1);
-    assert!(items.is_empty() && polled.refused);
+    assert!(items.is_empty() && polled.rejected);
     peers.recorder.notices.lock().clear();
     until(|| !peers.ready(TWO).is_empty()).await;
     assert_eq!(peers.claim(TWO, 1).0[0].key, key("a"));
@@ -375,7 +375,7 @@ fn given(items: Vec<EncodedItem>) -> Given {
         poll: PollSeq(1),
         more: false,
         unsent: 0,
-        refused: false,
+        rejected: false,
         has_left_fan_out: false,
         waited: Duration::ZERO,
         priority: Priority::DEFAULT,
@@ -479,17 +479,17 @@ async fn a_stream_that_drains_gets_items_on_their_way_and_polls_no_more() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_stream_does_not_claim_again_by_itself() {
+async fn a_rejected_stream_does_not_claim_again_by_itself() {
     let (node, peers) = linked().await;
     let mut stream = node.stream(1);
     let running = tokio::spawn(async move { stream.next().await });
     let (_, respond) = peers.open_claim().await;
-    let mut refusal = given(Vec::new());
-    refusal.kinds[TURN as usize]
+    let mut rejection = given(Vec::new());
+    rejection.kinds[TURN as usize]
         .as_mut()
         .expect("requested")
-        .refused = true;
-    respond.send(refusal).expect("awaited");
+        .rejected = true;
+    respond.send(rejection).expect("awaited");
     // tidy: the clock is paused.
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(peers.recorder.claims.lock().len(), 0);

@@ -51,9 +51,9 @@ impl Node {
         let now = lease.context.started_at;
         let first = i32::try_from(lease.context.history_events).expect("short");
         let actions = decide(now).into_iter().zip(first..);
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: actions.map(|(action, id)| Decided { id, action }).collect(),
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let completed = partition.complete_turn(lease, answer).await;
         assert!(completed.expect("committed"));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use longhaul_dispatch::{HostedPartition, ItemLocation, Patience};
+use longhaul_dispatch::{HostedPartition, ItemLocation, Thresholds};
 use longhaul_engine::Status;
 use longhaul_engine::attention::{Reason, Selector, Term};
 use longhaul_engine::search::{Direction, InstanceSearch};
@@ -76,12 +76,12 @@ async fn answer(node: &Node, stream: &mut WorkerStream, actions: Vec<Action>) ->
         .expect("leased");
     let turn = (lease.context.key.id.to_string(), lease.context.dispatched);
     let ids = lease.context.turn as i32 * 1_000..;
-    let answer = Answer {
+    let answer = TurnResponse {
         actions: ids
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect(),
-        ..Answer::default()
+        ..TurnResponse::default()
     };
     node.partition()
         .complete_turn(lease, answer)
@@ -177,7 +177,7 @@ async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
         .with_leader(|it, _, _| Ok(report::load(&it.dispatcher, HUB, inspection.at)));
     assert_eq!(load.expect("it leads").pending, [200, 0, 0]);
 
-    pass(Patience::default().waiting).await;
+    pass(Thresholds::default().waiting).await;
     assert_eq!(attention(&node, Reason::NoWorker).await, (200, false, 200));
     let flags = partition.flags(&[last]).expect("it leads");
     assert_eq!(
@@ -684,7 +684,7 @@ async fn a_worker_with_many_slots_gets_only_the_items_that_fit_into_memory() {
     while !leases.is_empty() {
         for id in leases {
             let lease = partition.turn_lease(id).expect("leased");
-            let turn = partition.complete_turn(lease, Answer::default());
+            let turn = partition.complete_turn(lease, TurnResponse::default());
             completed += usize::from(turn.await.expect("committed"));
         }
         leases = take_all(&node, &mut greedy).await;

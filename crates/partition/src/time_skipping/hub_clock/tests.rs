@@ -171,11 +171,11 @@ fn an_advance_cannot_exceed_the_maximum_offset() {
 }
 
 #[test]
-fn workers_with_their_own_clock_refuse_advances_and_are_reported_once() {
+fn workers_with_their_own_clock_reject_advances_and_are_reported_once() {
     let (mut clock, survey) = (awaiting("a"), blocked(Obstacle::WorkerClock));
     let advance = clock.add_advance(HOUR, Pace::Immediate).expect("near");
-    let refused = Notice::Advanced(advance, Err(AdvanceError::WorkerClock));
-    let notices = vec![refused, Notice::WorkerClock];
+    let rejected = Notice::Advanced(advance, Err(AdvanceError::WorkerClock));
+    let notices = vec![rejected, Notice::WorkerClock];
     assert_eq!(step(&mut clock, &survey), (Duration::ZERO, notices));
     assert_eq!(step(&mut clock, &survey), (Duration::ZERO, Vec::new()));
 }

@@ -29,7 +29,7 @@ async fn asked(calls: &Calls, address: &str) -> Code {
     let asked = async {
         let channel = match calls.channel(address).await {
             Ok(channel) => channel,
-            Err(CallError::Refused(_)) => return Code::PermissionDenied,
+            Err(CallError::Rejected(_)) => return Code::PermissionDenied,
             Err(_) => return Code::Unavailable,
         };
         let described = FormationClient::new(channel)
@@ -56,7 +56,7 @@ async fn calls_are_answered_before_there_are_links_and_beside_them() {
             backoff: BackoffConfig {
                 first: Duration::from_millis(10),
                 longest: Duration::from_millis(50),
-                refused: Duration::from_millis(50),
+                rejected: Duration::from_millis(50),
             },
             ..GrpcConfig::default()
         },

@@ -129,7 +129,7 @@ async fn nodes_with_certificates_of_one_authority_talk() {
 }
 
 #[tokio::test]
-async fn certificates_of_another_authority_are_refused_by_either_side() {
+async fn certificates_of_another_authority_are_rejected_by_either_side() {
     let dir = tempfile::tempdir().expect("a directory");
     let (ours, theirs) = (authority(), authority());
     let first = issue(&dir.path().join("1"), &ours, 1, NOW);
@@ -138,7 +138,7 @@ async fn certificates_of_another_authority_are_refused_by_either_side() {
         .await
         .fails()
         .await;
-    // The first node trusts both authorities now, so the second one must refuse.
+    // The first node trusts both authorities now, so the second one must reject.
     let both = format!("{}{}", ours.pem(), theirs.pem());
     fs::write(&first.authorities, both).expect("written");
     pair(Security::Tls(first), Security::Tls(second))
@@ -148,7 +148,7 @@ async fn certificates_of_another_authority_are_refused_by_either_side() {
 }
 
 #[tokio::test]
-async fn expired_certificates_are_refused_by_either_side() {
+async fn expired_certificates_are_rejected_by_either_side() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = authority();
     let good = |node: u64| {
@@ -186,12 +186,12 @@ async fn a_certificate_is_good_for_its_node_only() {
         .await
         .fails()
         .await;
-    let certificate = Refusal::Theirs(Refusal::Certificate(NodeId(1)).to_string());
-    let refused = OpenError::Refused {
+    let certificate = Rejection::Theirs(Rejection::Certificate(NodeId(1)).to_string());
+    let rejected = OpenError::Rejected {
         to: NodeId(2),
-        refusal: certificate,
+        rejection: certificate,
     };
-    assert_eq!(failed, refused);
+    assert_eq!(failed, rejected);
     pair(Security::Tls(files(1)), Security::Tls(files(3)))
         .await
         .fails()
@@ -286,7 +286,7 @@ async fn unusable_files_are_named() {
 }
 
 #[test]
-fn a_key_with_a_passphrase_is_refused_with_the_remedy() {
+fn a_key_with_a_passphrase_is_rejected_with_the_remedy() {
     let path = std::path::Path::new("server.key");
     let section = |label: &str, headers: &str| {
         format!("-----BEGIN {label}-----\n{headers}AAAA\n-----END {label}-----\n")

@@ -164,12 +164,12 @@ proptest! {
         }
         let stands = decode_snapshot_answer(encode_snapshot_answer(Ok(&vote))).expect("valid");
         prop_assert_eq!(stands, Ok(vote));
-        let refused = decode_snapshot_answer(encode_snapshot_answer(Err("no".to_owned()))).expect("valid");
-        prop_assert_eq!(refused, Err("no".to_owned()));
+        let rejected = decode_snapshot_answer(encode_snapshot_answer(Err("no".to_owned()))).expect("valid");
+        prop_assert_eq!(rejected, Err("no".to_owned()));
     }
 
     #[test]
-    fn any_bytes_are_understood_or_refused(bytes in collection::vec(any::<u8>(), 0..200)) {
+    fn any_bytes_are_understood_or_rejected(bytes in collection::vec(any::<u8>(), 0..200)) {
         let bytes = Bytes::from(bytes);
         let _ = decode_request(bytes.clone());
         let _ = decode_answer(bytes.clone());
@@ -178,7 +178,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_messages_are_understood_or_refused(
+    fn damaged_messages_are_understood_or_rejected(
         sent in appends(),
         at in any::<prop::sample::Index>(),
         flip in 1..=u8::MAX,
@@ -192,7 +192,7 @@ proptest! {
 }
 
 #[test]
-fn entries_out_of_place_are_refused() {
+fn entries_out_of_place_are_rejected() {
     let entry = |index| {
         let payload = crate::types::EntryPayload::Blank;
         Entry::new(LogId::new_term_index(1, index), payload)

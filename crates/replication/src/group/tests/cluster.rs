@@ -474,7 +474,7 @@ async fn a_vote_outlives_a_crash() {
         let after = *after.wait_for(|seen| seen.term > 0).await.expect("running");
         assert!(after.term >= before.term, "{after:?} after {before:?}");
         assert!(!after.is_leader);
-        // Its state may be old, so it refuses reads.
+        // Its state may be old, so it rejects reads.
         assert!(group.read_barrier().await.is_err());
         cluster.groups[at] = Some(group);
         cluster.network.reconnect(cluster.nodes[at].id);

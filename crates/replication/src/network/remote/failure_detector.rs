@@ -54,7 +54,7 @@ pub(super) struct PeerLiveness {
 
 /// The state of a watched node in one tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum NodeLiveness {
     /// There is nothing to do.
     Wait,
     /// It is silent, perhaps only because it does not ping this node.
@@ -112,7 +112,7 @@ impl FailureDetector {
 
     /// Judges a node on which this one depends. Must be called in every tick for as long as that is so, because only silence
     /// during that time counts.
-    pub(super) fn watch(&self, node: NodeId) -> Verdict {
+    pub(super) fn watch(&self, node: NodeId) -> NodeLiveness {
         let (liveness, now) = (self.of(node), self.beat.load(Ordering::Relaxed));
         let mut watched = liveness.watched.lock();
         let continued = watched.filter(|(_, last)| last + 1 >= now);
@@ -120,9 +120,9 @@ impl FailureDetector {
         *watched = Some((since, now));
         let silent = self.ticks_since_activity(node);
         match silent.min(now - since) {
-            GONE => Verdict::Dead,
-            WATCHED_MIN..GONE if silent >= PROBED => Verdict::Probe,
-            _ => Verdict::Wait,
+            GONE => NodeLiveness::Dead,
+            WATCHED_MIN..GONE if silent >= PROBED => NodeLiveness::Probe,
+            _ => NodeLiveness::Wait,
         }
     }
 
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn only_silence_while_a_node_is_watched_makes_it_dead() {
-        use Verdict::{Dead, Probe, Wait};
+        use NodeLiveness::{Dead, Probe, Wait};
         let failure_detector = FailureDetector::default();
         let watch = |ticks| {
             let verdicts = (0..ticks).map(|_| {

@@ -24,7 +24,7 @@ use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{self, Instant};
 
-use super::{Attached, HeartbeatClock, Shared, failure_detector::Verdict, rpc_client::Window};
+use super::{Attached, HeartbeatClock, Shared, failure_detector::NodeLiveness, rpc_client::Window};
 use crate::{
     codec::wire::{self, answer},
     types::{Membership, NodeId},
@@ -156,9 +156,9 @@ impl Shared {
         let pinged: BTreeSet<NodeId> = pinged.collect();
         for node in pinged.union(&awaited.unwrap_or_default()) {
             match self.failure_detector.watch(*node) {
-                Verdict::Dead => self.links.give_up(*node),
-                Verdict::Probe => drop(tokio::spawn(self.clone().probe(*node))),
-                Verdict::Wait => {}
+                NodeLiveness::Dead => self.links.give_up(*node),
+                NodeLiveness::Probe => drop(tokio::spawn(self.clone().probe(*node))),
+                NodeLiveness::Wait => {}
             }
         }
         for node in pinged {
@@ -215,7 +215,7 @@ impl Shared {
             let body = wire::hears_message(other);
             let reply = session.send(wire::NO_GROUP, Window::Control, body).await;
             match reply.ok()?.await {
-                Ok(answer::Body::Hears(hears)) => Some(hears),
+                Ok(answer::Body::IndirectProbe(hears)) => Some(hears),
                 _ => None,
             }
         };

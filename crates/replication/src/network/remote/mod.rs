@@ -99,7 +99,7 @@ pub struct RemoteConfig {
     pub snapshot_bytes_per_second: Option<NonZeroU64>,
     /// Silence after which the receiver gives up a snapshot. 30 s by default.
     pub snapshot_patience: Duration,
-    /// Maximum number of snapshots that are received at the same time. Others are refused, and their senders retry. 2
+    /// Maximum number of snapshots that are received at the same time. Others are rejected, and their senders retry. 2
     /// by default.
     pub snapshots_max: usize,
     /// The thread on which chunks of snapshots are read and written.
@@ -266,7 +266,7 @@ async fn take_snapshot(
 ) {
     let peer = link.peer;
     let taken = if busy {
-        snapshot::refuse(link, &config, "other snapshots are arriving").await
+        snapshot::reject(link, &config, "other snapshots are arriving").await
     } else {
         snapshot::take(&replicas, &config, node, link).await
     };

@@ -95,7 +95,7 @@ impl Serving {
         let bytes = frame.len();
         let arrived = wire::decode_request(frame).map_err(|fault| fault.to_string())?;
         let number = arrived.number;
-        if matches!(arrived.call, Ok(Call::Pulse)) {
+        if matches!(arrived.call, Ok(Call::Heartbeat)) {
             return Ok(());
         }
         let mut answer = self.answer(arrived);
@@ -119,12 +119,12 @@ impl Serving {
 
     fn answer(&self, arrived: Arrived) -> BoxFuture<'static, answer::Body> {
         let node = self.here.node;
-        if let Ok(Call::Hears(other)) = arrived.call {
+        if let Ok(Call::IndirectProbe(other)) = arrived.call {
             let hears = match other == node {
                 true => !self.here.replicas.is_stalled(),
                 false => self.here.failure_detector.is_alive(other),
             };
-            return ready(answer::Body::Hears(hears)).boxed();
+            return ready(answer::Body::IndirectProbe(hears)).boxed();
         }
         let replica = self.here.replicas.find(arrived.group, node);
         let call = arrived.call.map_err(|fault| fault.to_string());
@@ -179,7 +179,7 @@ async fn ask(node: NodeId, replica: Attached, call: Call) -> Result<answer::Body
             Err(reason.to_string())
         }
         // These are answered before a replica is looked up.
-        Call::Pulse | Call::Hears(_) => {
+        Call::Heartbeat | Call::IndirectProbe(_) => {
             Err("the request is for a node, not for a replica".to_owned())
         }
     }

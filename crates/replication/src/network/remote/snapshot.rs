@@ -54,7 +54,7 @@ impl Sending<'_> {
         };
         let sending = self.send_parts(&sender, begin, chunks);
         tokio::select! {
-            // An answer before the end is a refusal.
+            // An answer before the end is a rejection.
             early = &mut answer => return early,
             sent = sending => sent?,
         }
@@ -115,7 +115,7 @@ async fn answer(mut receiver: LinkReceiver) -> Result<Vote, String> {
 ///
 /// # Errors
 /// Always fails, with `reason`.
-pub(super) async fn refuse(link: Link, config: &RemoteConfig, reason: &str) -> Result<(), String> {
+pub(super) async fn reject(link: Link, config: &RemoteConfig, reason: &str) -> Result<(), String> {
     conclude(link, config, Err(reason.to_owned())).await
 }
 

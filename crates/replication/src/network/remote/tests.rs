@@ -515,8 +515,8 @@ async fn only_a_whole_state_is_installed() {
         ),
     ] {
         let (answer, staged) = taken(parts).await;
-        let refused = answer.expect_err(reason);
-        assert!(refused.contains(reason), "{refused}");
+        let rejected = answer.expect_err(reason);
+        assert!(rejected.contains(reason), "{rejected}");
         assert_eq!((staged.finished, staged.dropped_early), (0, 1), "{reason}");
     }
     let (answer, staged) = taken(vec![chunk()]).await;
@@ -540,8 +540,8 @@ async fn nonsense_ends_a_link() {
     let mut link = hub.of(THERE).open(HERE, Class::Bulk).await.expect("a link");
     link.sender.send(nonsense).await.expect("up");
     let answer = link.receiver.next().await.expect("up").expect("an answer");
-    let refused = wire::decode_snapshot_answer(answer).expect("valid");
-    assert!(refused.expect_err("nonsense").contains("does not decode"));
+    let rejected = wire::decode_snapshot_answer(answer).expect("valid");
+    assert!(rejected.expect_err("nonsense").contains("does not decode"));
 }
 
 #[tokio::test(start_paused = true)]

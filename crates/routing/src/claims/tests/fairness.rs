@@ -48,7 +48,7 @@ async fn a_busy_worker_serves_the_instances_of_all_nodes_alike() {
         *turns += 1;
         let partition = world.node(*home).partition();
         let lease = partition.turn_lease(world.node(*home).lease(&claimed));
-        let completed = partition.complete_turn(lease.expect("leased"), Answer::default());
+        let completed = partition.complete_turn(lease.expect("leased"), TurnResponse::default());
         completed.await.expect("committed");
         partition.propose(raise(id)).await.expect("committed");
     }
@@ -144,7 +144,7 @@ async fn work_that_a_stream_of_the_leader_takes_soon_is_not_offered_to_other_nod
         pass(Duration::from_millis(2)).await;
         assert_eq!(notices(), before, "after {gap} ms");
         for turn in [first, next(&mut near).await] {
-            leader.complete_turn(&turn, Answer::default()).await;
+            leader.complete_turn(&turn, TurnResponse::default()).await;
         }
         nothing(&mut near).await;
     }

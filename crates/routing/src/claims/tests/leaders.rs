@@ -81,9 +81,9 @@ impl Leased {
             tags: Default::default(),
             trace: None,
         };
-        let answer = Answer {
+        let answer = TurnResponse {
             actions: vec![Decided { id: 1, action }],
-            ..Answer::default()
+            ..TurnResponse::default()
         };
         let completed = partition.complete_turn(lease.expect("leased"), answer);
         completed.await.expect("committed");

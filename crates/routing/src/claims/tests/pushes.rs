@@ -45,7 +45,7 @@ async fn a_slot_that_is_free_again_is_filled_without_a_claim() {
         let turn = next(&mut stream).await;
         world
             .node(TWO)
-            .complete_turn(&turn, Answer::default())
+            .complete_turn(&turn, TurnResponse::default())
             .await;
         until(|| world.node(ONE).out() == 0).await;
     }

@@ -174,7 +174,7 @@ fn polled(poll: u64, more: bool, unsent: u32) -> Polled {
         poll,
         more,
         unsent,
-        refused: unsent > 1,
+        rejected: unsent > 1,
         has_left_fan_out: more && unsent == 0,
         waited: Duration::from_millis(poll.0 % 100_000),
     }
@@ -213,8 +213,8 @@ proptest! {
             if exact[kind] > 0 {
                 let mut fewer = exact;
                 fewer[kind] -= 1;
-                let refused = decode_given(bytes.clone(), HUB, fewer);
-                prop_assert_eq!(refused, Err(Malformed::Value("the number of items")));
+                let rejected = decode_given(bytes.clone(), HUB, fewer);
+                prop_assert_eq!(rejected, Err(Malformed::Value("the number of items")));
             }
         }
     }

@@ -124,9 +124,9 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
         overlong,
     )
         .prop_map(
-            |(place, since, setbacks, parked, overlong_bytes)| ItemStatus {
-                is_taken_over: setbacks % 2 == 1,
-                is_redelivered: setbacks > 0,
+            |(place, since, failed_deliveries, parked, overlong_bytes)| ItemStatus {
+                is_taken_over: failed_deliveries % 2 == 1,
+                is_redelivered: failed_deliveries > 0,
                 hold: parked.then(|| longhaul_limiter::Hold {
                     account: longhaul_limiter::Account {
                         queue: "payments".into(),
@@ -139,7 +139,8 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
                     Box::new(longhaul_dispatch::MismatchHold {
                         since,
                         error: CodeMismatch {
-                            kind: MismatchKind::ALL[setbacks as usize % MismatchKind::ALL.len()],
+                            kind: MismatchKind::ALL
+                                [failed_deliveries as usize % MismatchKind::ALL.len()],
                             error_type: "KeyError".to_owned(),
                             message: "warehouse".to_owned(),
                         },
@@ -147,7 +148,7 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
                 }),
                 place,
                 since,
-                setbacks,
+                failed_deliveries,
                 parked,
                 overlong_bytes,
                 abandon_reason: parked.then(|| "changed".to_owned()),

@@ -8,7 +8,7 @@ use longhaul_proto::{
 
 use crate::backend_service::{
     raw::{RawWorker, episode, event},
-    stage::{Stage, check_refused, count, history_of, patiently, start},
+    stage::{Stage, check_rejected, count, history_of, patiently, start},
 };
 
 async fn scheduled(client: &BackendClient, instance_id: &str) -> usize {
@@ -37,8 +37,8 @@ pub(crate) async fn a_repeated_completion_changes_nothing(stage: &mut Stage) {
 
     let mut out_of_order = episode(&token, &request, "repeated", [0]);
     out_of_order.completion_count = 5;
-    let refused = client.complete_orchestration(out_of_order).await;
-    check_refused(refused, Code::NotFound, &token);
+    let rejected = client.complete_orchestration(out_of_order).await;
+    check_rejected(rejected, Code::NotFound, &token);
 
     let completion = episode(&token, &request, "repeated", [0]);
     for _ in 0..2 {
@@ -54,7 +54,7 @@ pub(crate) async fn a_repeated_completion_changes_nothing(stage: &mut Stage) {
     drop(worker);
     stage.strike().await;
     patiently(|| client.ping()).await;
-    // The new leader may accept or refuse it, but it must have no effect.
+    // The new leader may accept or reject it, but it must have no effect.
     let _ = client.complete_orchestration(completion).await;
     assert_eq!(scheduled(&client, "repeated-1").await, 1);
 
@@ -74,8 +74,8 @@ pub(crate) async fn a_repeated_completion_changes_nothing(stage: &mut Stage) {
     };
     let committed = client.complete_activity(completion.clone()).await;
     committed.expect("the token is current");
-    let refused = client.complete_activity(completion).await;
-    check_refused(refused, Code::NotFound, &item.completion_token);
+    let rejected = client.complete_activity(completion).await;
+    check_rejected(rejected, Code::NotFound, &item.completion_token);
     let (_, request) = worker.next_turn().await;
     assert_eq!(request.new_events.len(), 1, "{request:?}");
 }

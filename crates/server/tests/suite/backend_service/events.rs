@@ -13,7 +13,7 @@ use longhaul_proto::sidecar::{
 };
 
 use crate::backend_service::stage::{
-    Stage, check_refused, end_of, found, output_of, patiently, start,
+    Stage, check_rejected, end_of, found, output_of, patiently, start,
 };
 
 /// An orchestrator that waits for as many events as its input says, and returns their inputs in order.
@@ -93,13 +93,13 @@ pub(crate) async fn suspended_terminated_and_missing_instances(stage: &mut Stage
     let ids = ["steered-1", "nobody"].map(|id| (id.to_owned(), raised()));
     let unsuccessful = client.add_events(BTreeMap::from(ids)).await;
     assert_eq!(unsuccessful, Ok(vec!["nobody".to_owned()]));
-    check_refused(
+    check_rejected(
         client.add_event("nobody", None, raised()).await,
         Code::NotFound,
         "nobody",
     );
     let only_ours = EventType::OrchestratorStarted(OrchestratorStartedEvent {});
-    check_refused(
+    check_rejected(
         client.add_event("steered-1", None, only_ours).await,
         Code::InvalidArgument,
         "",

@@ -14,7 +14,7 @@ use longhaul_proto::sidecar::{
 use crate::backend_service::{
     gate::Gate,
     stage::{
-        Stage, check_refused, count, first_execution_of, found, history_of, output_of, patiently,
+        Stage, check_rejected, count, first_execution_of, found, history_of, output_of, patiently,
         start,
     },
 };
@@ -103,7 +103,7 @@ pub(crate) async fn a_new_execution_replaces_the_old_one(stage: &mut Stage) {
         starts, 1,
         "only the current execution has a history: {history:#?}"
     );
-    check_refused(
+    check_rejected(
         client.runtime_state(id, first).await,
         Code::NotFound,
         "current one",

@@ -237,9 +237,9 @@ where
     found.unwrap_or_else(|_| panic!("no {what} within {TIMEOUT:?}"))
 }
 
-/// Checks that a call was refused with this code and a message that contains `part`.
+/// Checks that a call was rejected with this code and a message that contains `part`.
 #[track_caller]
-pub(crate) fn check_refused<T: Debug>(
+pub(crate) fn check_rejected<T: Debug>(
     answer: Result<T, CallError>,
     code: longhaul_client::Code,
     part: &str,

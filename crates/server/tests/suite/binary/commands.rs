@@ -67,7 +67,7 @@ fn a_mistyped_command_gets_a_tip_but_never_its_opposite() {
 }
 
 #[test]
-fn ambiguous_and_long_flags_get_a_short_refusal() {
+fn ambiguous_and_long_flags_get_a_short_rejection() {
     let dir = tempfile::tempdir().expect("a directory");
     let (bucket, long) = (
         format!("file://{}", path_text(dir.path())),

@@ -114,7 +114,7 @@ fn configuration_certificates_keys_inputs_and_lists_may_be_saved_in_any_way() {
 }
 
 #[test]
-fn files_that_cannot_be_read_without_guessing_are_refused_with_the_cause() {
+fn files_that_cannot_be_read_without_guessing_are_rejected_with_the_cause() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("file");
     let batch = ["batch", "create", "--op=purge", "--yes", "--ids-from"];

@@ -134,15 +134,15 @@ async fn check(kind: &str) {
 
     disk.fill();
     let began = Instant::now();
-    let refused = loop {
+    let rejected = loop {
         assert!(began.elapsed() < TIMEOUT, "the disk is never full");
         disk.fill();
-        if let Err(refused) = create(&mut stub, &format!("{:?}", began.elapsed())).await {
-            break refused;
+        if let Err(rejected) = create(&mut stub, &format!("{:?}", began.elapsed())).await {
+            break rejected;
         }
     };
-    assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
-    assert!(refused.message().contains(path_text(&data)), "{refused}");
+    assert_eq!(rejected.code(), Code::ResourceExhausted, "{rejected}");
+    assert!(rejected.message().contains(path_text(&data)), "{rejected}");
     assert!(exists(&mut stub, "before").await);
 
     dev.stop(Signal::KILL);

@@ -44,7 +44,7 @@ struct ApiServer {
 
 type Reply = (StatusCode, Json<Value>);
 
-fn refusal(status: StatusCode, message: &str) -> Reply {
+fn rejection(status: StatusCode, message: &str) -> Reply {
     let body = json!({ "kind": "Status", "status": "Failure", "message": message });
     (status, Json(body))
 }
@@ -78,7 +78,7 @@ fn merge(value: &mut Value, patch: Value) {
 async fn read(State(objects): State<Objects>, UrlPath(key): UrlPath<(String, String)>) -> Reply {
     match objects.lock().expect("not poisoned").get(&key) {
         Some(object) => (StatusCode::OK, Json(object.clone())),
-        None => refusal(StatusCode::NOT_FOUND, "not found"),
+        None => rejection(StatusCode::NOT_FOUND, "not found"),
     }
 }
 
@@ -91,7 +91,7 @@ async fn create(
     let key = (kind, name.to_owned());
     let mut objects = objects.lock().expect("not poisoned");
     if objects.contains_key(&key) {
-        return refusal(StatusCode::CONFLICT, "already exists");
+        return rejection(StatusCode::CONFLICT, "already exists");
     }
     objects.insert(key, stored(object.clone()));
     (StatusCode::CREATED, Json(object))
@@ -108,7 +108,7 @@ async fn patch(
     let mut objects = objects.lock().expect("not poisoned");
     let object = objects.get_mut(&key).expect("it was read before");
     if change["metadata"]["resourceVersion"] != object["metadata"]["resourceVersion"] {
-        return refusal(StatusCode::CONFLICT, "the object has been modified");
+        return rejection(StatusCode::CONFLICT, "the object has been modified");
     }
     merge(object, change);
     *object = stored(object.take());

@@ -1,4 +1,4 @@
-//! Tests of a server with little memory: it refuses inputs that do not fit, keeps running, and starts again with the
+//! Tests of a server with little memory: it rejects inputs that do not fit, keeps running, and starts again with the
 //! same limit.
 
 use std::path::Path;
@@ -40,7 +40,7 @@ async fn start(mut stub: Stub, id: usize, input: &str) -> Code {
         ..CreateInstanceRequest::default()
     };
     let started = stub.start_instance(request).await;
-    started.map_or_else(|refused| refused.code(), |_| Code::Ok)
+    started.map_or_else(|rejected| rejected.code(), |_| Code::Ok)
 }
 
 async fn ids(stub: &mut Stub) -> Vec<String> {
@@ -55,7 +55,7 @@ async fn ids(stub: &mut Stub) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn more_inputs_than_fit_are_refused_and_the_others_survive_a_crash() {
+async fn more_inputs_than_fit_are_rejected_and_the_others_survive_a_crash() {
     let data = tempfile::tempdir().expect("a directory");
     let dev = limited(data.path());
     let stub = dev.stub("orders").await;
@@ -69,10 +69,10 @@ async fn more_inputs_than_fit_are_refused_and_the_others_survive_a_crash() {
         INPUTS,
         "{codes:?}"
     );
-    let refused = dev.metric("longhaul_memory_refused_total");
+    let rejected = dev.metric("longhaul_memory_refused_total");
     assert!(
-        (refused - count(Code::ResourceExhausted) as f64).abs() < 0.5,
-        "{refused}"
+        (rejected - count(Code::ResourceExhausted) as f64).abs() < 0.5,
+        "{rejected}"
     );
     assert!(
         dev.metric("longhaul_memory_messages_bytes") < 0.5,

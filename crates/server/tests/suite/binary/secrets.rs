@@ -64,7 +64,7 @@ impl Planted {
     }
 
     /// Sends a secret that the server does not accept. The response must not repeat it.
-    fn refused(&mut self, what: &str, secret: &str, line: &str, headers: &str, body: &str) {
+    fn rejected(&mut self, what: &str, secret: &str, line: &str, headers: &str, body: &str) {
         let fill = |text: &str| text.replace("SECRET", secret);
         let response = self.send(&fill(line), &fill(headers), &fill(body));
         assert!(response.starts_with("HTTP/1.1 4"), "{what}: {response}");
@@ -134,7 +134,7 @@ impl Planted {
             .collect();
         for (number, secret) in secrets.iter().enumerate() {
             let header = "authorization: Bearer SECRET\r\n";
-            self.refused(&format!("bearer {number}"), secret, LIST, header, "");
+            self.rejected(&format!("bearer {number}"), secret, LIST, header, "");
         }
         let new = |number: u8| NewKey::from_random([number; 40]).text;
         let places = [
@@ -190,7 +190,7 @@ impl Planted {
             ),
         ];
         for (number, (what, line, headers, body)) in (20..).zip(places) {
-            self.refused(what, &new(number), line, headers, body);
+            self.rejected(what, &new(number), line, headers, body);
         }
     }
 

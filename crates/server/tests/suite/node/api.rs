@@ -166,8 +166,8 @@ async fn an_instance_without_a_worker_is_explained_and_controlled() {
     });
     let started = done(&node, &format!("{HUB}/orchestrations"), start.clone()).await;
     assert_eq!(started, json!({ "instanceId": "order/1" }));
-    let (status, refused) = post(&node, &format!("{HUB}/orchestrations"), start).await;
-    assert_eq!(status, StatusCode::CONFLICT, "{refused}");
+    let (status, rejected) = post(&node, &format!("{HUB}/orchestrations"), start).await;
+    assert_eq!(status, StatusCode::CONFLICT, "{rejected}");
 
     for query in [
         "",
@@ -235,8 +235,8 @@ async fn an_instance_without_a_worker_is_explained_and_controlled() {
     assert_eq!(ended["input"]["text"], "{\"id\":17}");
     assert_eq!(ended["actions"]["purge"]["allowed"], true);
     assert_eq!(ended["actions"]["suspend"]["allowed"], false);
-    let (status, refused) = post(&node, &format!("{one}/suspend"), json!({})).await;
-    assert_eq!(status, StatusCode::CONFLICT, "{refused}");
+    let (status, rejected) = post(&node, &format!("{one}/suspend"), json!({})).await;
+    assert_eq!(status, StatusCode::CONFLICT, "{rejected}");
     let again = done(&node, &format!("{one}/restart"), json!({})).await;
     assert_ne!(again["instanceId"], "order/1");
     let purged = done(&node, &format!("{one}/purge"), json!({})).await;

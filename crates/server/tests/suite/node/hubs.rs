@@ -72,7 +72,7 @@ fn names(node: &Server) -> Vec<String> {
 }
 
 #[track_caller]
-fn check_refused(outcome: Result<impl std::fmt::Debug, Status>, code: Code, parts: &[&str]) {
+fn check_rejected(outcome: Result<impl std::fmt::Debug, Status>, code: Code, parts: &[&str]) {
     let status = outcome.expect_err("refused");
     assert_eq!(status.code(), code, "{status}");
     for part in parts {
@@ -86,7 +86,7 @@ async fn hubs_are_created_and_deleted_for_good() {
     let explicit = |config: &mut Config| config.hubs.dynamic = false;
     let node = start(&dir, explicit).await.expect("starts");
     let mut orders = stub(&node, "Orders").await;
-    check_refused(orders.hello(()).await, Code::NotFound, &["Orders"]);
+    check_rejected(orders.hello(()).await, Code::NotFound, &["Orders"]);
     delete(&mut orders).await.expect("nothing to delete");
 
     create(&mut orders, false).await.expect("created");
@@ -100,13 +100,13 @@ async fn hubs_are_created_and_deleted_for_good() {
     start_instance(&mut orders, "b").await;
 
     delete(&mut orders).await.expect("deleted");
-    check_refused(orders.hello(()).await, Code::NotFound, &["Orders"]);
+    check_rejected(orders.hello(()).await, Code::NotFound, &["Orders"]);
     let request = GetInstanceRequest {
         instance_id: "b".to_owned(),
         get_inputs_and_outputs: false,
     };
     let answer = orders.get_instance(request).await;
-    check_refused(answer, Code::NotFound, &["Task hub not found: Orders"]);
+    check_rejected(answer, Code::NotFound, &["Task hub not found: Orders"]);
     let mut default = stub(&node, "default").await;
     default.hello(()).await.expect("others stay");
     node.stop().await;
@@ -158,14 +158,14 @@ async fn worker_streams_and_parked_callers_end_with_their_hub() {
             false => delete(&mut orders).await.expect("deleted"),
         }
         let text = ["Task hub not found: orders"];
-        check_refused(streams[1].message().await, Code::NotFound, &text);
-        check_refused(parked.await, Code::NotFound, &text);
+        check_rejected(streams[1].message().await, Code::NotFound, &text);
+        check_rejected(parked.await, Code::NotFound, &text);
         let outcome = orders.hello(()).await;
         if recreate {
             outcome.expect("the new one is there");
         } else {
             // A deleted hub is not created again on its next use, because reconnecting workers would undo the deletion.
-            check_refused(outcome, Code::NotFound, &text);
+            check_rejected(outcome, Code::NotFound, &text);
         }
 
         start_instance(&mut kept, if recreate { "b" } else { "a" }).await;
@@ -212,7 +212,7 @@ async fn an_extended_session_ends_with_its_hub() {
 
     delete(&mut orders).await.expect("deleted");
     assert_eq!(kept.message().await.expect("no fault"), None);
-    check_refused(
+    check_rejected(
         items.message().await,
         Code::NotFound,
         &["Task hub not found: orders"],
@@ -240,7 +240,7 @@ async fn clients_change_no_hubs_where_that_is_not_allowed() {
         delete(&mut default).await,
         delete(&mut orders).await,
     ] {
-        check_refused(outcome, Code::PermissionDenied, &settings);
+        check_rejected(outcome, Code::PermissionDenied, &settings);
     }
     assert_eq!(names(&node), ["default"]);
     assert!(exists(&mut default, "a").await);

@@ -1,4 +1,4 @@
-//! Tests of restarts on the same data directory, and of directories that a node refuses.
+//! Tests of restarts on the same data directory, and of directories that a node rejects.
 
 use std::fs;
 
@@ -33,7 +33,7 @@ async fn restarted_node_has_its_identity_and_hubs() {
 }
 
 /// Checks that a node does not start in `dir`, with an error that contains all of `parts`.
-async fn check_refused(dir: &tempfile::TempDir, parts: &[&str]) {
+async fn check_rejected(dir: &tempfile::TempDir, parts: &[&str]) {
     let error = match start(dir, |_| {}).await {
         Ok(_) => panic!("started, in spite of {parts:?}"),
         Err(error) => format!("{error:#}"),
@@ -60,11 +60,11 @@ async fn missing_files_are_detected() {
             fs::remove_file(&path)
         };
         removed.expect("there");
-        check_refused(&dir, &parts).await;
+        check_rejected(&dir, &parts).await;
     }
 }
 
-/// The node recovers a lost catalog from the log if the log still has all of its entries; otherwise it refuses to
+/// The node recovers a lost catalog from the log if the log still has all of its entries; otherwise it rejects to
 /// start.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_catalog_is_recovered_or_detected() {
@@ -91,7 +91,7 @@ async fn a_lost_catalog_is_recovered_or_detected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn directories_with_parts_of_two_nodes_are_refused() {
+async fn directories_with_parts_of_two_nodes_are_rejected() {
     for part in ["state", "wal"] {
         let dirs = [new_dir(), new_dir()];
         for dir in &dirs {
@@ -102,6 +102,6 @@ async fn directories_with_parts_of_two_nodes_are_refused() {
             .map(|dir| dir.path().join("data").join(part));
         fs::remove_dir_all(&ours).expect("there");
         fs::rename(&theirs, &ours).expect("moved");
-        check_refused(&dirs[0], &["node", part]).await;
+        check_rejected(&dirs[0], &["node", part]).await;
     }
 }

@@ -143,10 +143,10 @@ async fn a_restored_node_does_not_start_beside_a_cluster_with_other_data() {
     }
     let first = machines.try_start(0).await.expect("starts");
     for _ in 0..2 {
-        let refused = machines.try_start(1).await.err().expect("refused");
+        let rejected = machines.try_start(1).await.err().expect("refused");
         assert!(
-            format!("{refused:#}").contains("n1 belongs to cluster"),
-            "{refused:#}"
+            format!("{rejected:#}").contains("n1 belongs to cluster"),
+            "{rejected:#}"
         );
     }
     first.stop().await;

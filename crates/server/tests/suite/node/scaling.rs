@@ -154,7 +154,7 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_triggers_are_refused_with_what_to_change() {
+async fn wrong_triggers_are_rejected_with_what_to_change() {
     let dir = new_dir();
     let node = start(&dir, |config| config.hubs.dynamic = false);
     let node = node.await.expect("starts");
@@ -176,11 +176,11 @@ async fn wrong_triggers_are_refused_with_what_to_change() {
         ),
     ] {
         let keda = Keda::connect(&node, &[metadata]).await;
-        let refused = keda.poll().await.expect_err(expected);
-        assert_eq!(refused.code(), code, "{refused}");
-        assert!(refused.message().contains(expected), "{refused}");
-        let refused = keda.stream().await.expect_err(expected);
-        assert_eq!(refused.code(), code, "{refused}");
+        let rejected = keda.poll().await.expect_err(expected);
+        assert_eq!(rejected.code(), code, "{rejected}");
+        assert!(rejected.message().contains(expected), "{rejected}");
+        let rejected = keda.stream().await.expect_err(expected);
+        assert_eq!(rejected.code(), code, "{rejected}");
     }
     node.stop().await;
 }

@@ -111,7 +111,7 @@ async fn reflected_alpha(node: &Server) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unknown_hubs_are_refused_unless_they_are_created_on_first_use() {
+async fn unknown_hubs_are_rejected_unless_they_are_created_on_first_use() {
     let dir = new_dir();
     let node = start(&dir, |config| config.hubs.dynamic = false)
         .await

@@ -9,7 +9,7 @@ use longhaul_client::worker::actions;
 use longhaul_client::{Client, Endpoint, WorkItemStream};
 use longhaul_config::{Config, Loaded};
 use longhaul_gateway::ports::PlainGrpc;
-use longhaul_node::DataPlace;
+use longhaul_node::DataLocation;
 use longhaul_node::fault::FaultHandler;
 use longhaul_proto::admin::v1::HealthRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
@@ -38,7 +38,7 @@ pub(crate) async fn start(
     change(&mut config);
     let loaded = Loaded::of(config);
     loaded.validate()?;
-    let mut setup = ServerSetup::of_process(&loaded, DataPlace::Configured, PlainGrpc::Off)?;
+    let mut setup = ServerSetup::of_process(&loaded, DataLocation::Configured, PlainGrpc::Off)?;
     setup.machine.on_fault = FaultHandler::new(|cause| panic!("{cause}"));
     // Tests start the node again in the same process.
     setup.close_timeout = Duration::from_secs(60);

@@ -1,6 +1,6 @@
 //! Frees the memory of empty slots. After a peak load, most slots are empty.
 
-use super::{Place, Residents};
+use super::{CacheSlot, RecordCache};
 
 /// Minimum number of slots for compaction.
 const SLOTS_MIN: usize = 4096;
@@ -8,7 +8,7 @@ const SLOTS_MIN: usize = 4096;
 /// Slots are compacted if at most one in this many has a record.
 const SPARSE: usize = 4;
 
-impl Residents {
+impl RecordCache {
     /// Moves the records into consecutive slots if most slots are empty. Must only be called while nothing is frozen.
     pub(super) fn compact(&mut self) {
         let filled = self.places.len();
@@ -18,11 +18,11 @@ impl Residents {
         // The slots of the other lists are never empty.
         self.decoded
             .retain(|place| self.slots[place.0 as usize].is_some());
-        let mut moved = vec![Place(0); self.slots.len()];
+        let mut moved = vec![CacheSlot(0); self.slots.len()];
         let mut slots = Vec::with_capacity(filled);
         for (before, slot) in std::mem::take(&mut self.slots).into_iter().enumerate() {
             if slot.is_some() {
-                moved[before] = Place(u32::try_from(slots.len()).expect("no more than before"));
+                moved[before] = CacheSlot(u32::try_from(slots.len()).expect("no more than before"));
                 slots.push(slot);
             }
         }
@@ -61,40 +61,42 @@ mod tests {
         }
     }
 
-    fn put(residents: &mut Residents, number: usize) {
+    fn put(record_cache: &mut RecordCache, number: usize) {
         let entity = Entity::new(Timestamp::EPOCH);
-        residents.put(None, key(number), Record::Entity(Arc::new(entity)));
+        record_cache.put(None, key(number), Record::Entity(Arc::new(entity)));
     }
 
-    fn remove(residents: &mut Residents, number: usize) {
-        let place = residents.find(&key(number)).expect("in memory");
-        residents.remove(place);
+    fn remove(record_cache: &mut RecordCache, number: usize) {
+        let place = record_cache.find(&key(number)).expect("in memory");
+        record_cache.remove(place);
     }
 
     /// Writes everything that changed, and applies `meanwhile` before the checkpoint is completed.
-    fn checkpoint(residents: &mut Residents, meanwhile: impl FnOnce(&mut Residents)) {
-        let (generation, frozen) = residents.freeze();
-        meanwhile(residents);
+    fn checkpoint(record_cache: &mut RecordCache, meanwhile: impl FnOnce(&mut RecordCache)) {
+        let (generation, frozen) = record_cache.freeze();
+        meanwhile(record_cache);
         let written = frozen.into_iter().map(|frozen| WrittenRecord {
             place: frozen.place,
             stored: frozen.record.map(|record| (Bytes::new(), record)),
         });
-        residents.complete(generation, written.collect());
+        record_cache.complete(generation, written.collect());
     }
 
     #[test]
     fn removed_records_leave_no_slots_and_the_others_are_found() {
-        let mut residents = Residents::new(usize::MAX, false);
-        (0..SLOTS_MIN).for_each(|number| put(&mut residents, number));
+        let mut record_cache = RecordCache::new(usize::MAX, false);
+        (0..SLOTS_MIN).for_each(|number| put(&mut record_cache, number));
         // Removed records keep their slots until the removal is written.
-        (0..SLOTS_MIN).for_each(|number| remove(&mut residents, number));
-        assert_eq!(residents.slots.len(), SLOTS_MIN);
-        checkpoint(&mut residents, |residents| put(residents, SLOTS_MIN));
-        assert_eq!((residents.slots.len(), residents.free.len()), (1, 0));
-        let place = residents.find(&key(SLOTS_MIN)).expect("changed since");
-        assert_eq!(residents.key(place), &key(SLOTS_MIN));
-        remove(&mut residents, SLOTS_MIN);
-        checkpoint(&mut residents, |_| {});
-        assert_eq!(residents.find(&key(SLOTS_MIN)), None);
+        (0..SLOTS_MIN).for_each(|number| remove(&mut record_cache, number));
+        assert_eq!(record_cache.slots.len(), SLOTS_MIN);
+        checkpoint(&mut record_cache, |record_cache| {
+            put(record_cache, SLOTS_MIN)
+        });
+        assert_eq!((record_cache.slots.len(), record_cache.free.len()), (1, 0));
+        let place = record_cache.find(&key(SLOTS_MIN)).expect("changed since");
+        assert_eq!(record_cache.key(place), &key(SLOTS_MIN));
+        remove(&mut record_cache, SLOTS_MIN);
+        checkpoint(&mut record_cache, |_| {});
+        assert_eq!(record_cache.find(&key(SLOTS_MIN)), None);
     }
 }

@@ -564,7 +564,7 @@ fn many_snapshots_that_were_not_searched_yet_keep_their_own_state() {
 fn a_look_takes_what_has_changed_since_the_last_one() {
     let mut world = World::new(InMemory::new(), usize::MAX);
     let changes = |world: &mut World<InMemory>| {
-        let seen = world.tables.residents.look();
+        let seen = world.tables.record_cache.look();
         [seen.frozen, seen.current].map(|version| version.map_or(0, |it| it.changes()))
     };
     assert_eq!(changes(&mut world), [0, 0]);

@@ -174,7 +174,7 @@ fn ended_instances_are_evicted_before_live_ones() {
     assert!(kept.resident_bytes <= budget, "{kept:?}");
     for live in [0, 2, 4].map(key) {
         assert!(
-            world.tables.residents.find(&live).is_some(),
+            world.tables.record_cache.find(&live).is_some(),
             "{live:?} was evicted"
         );
     }
@@ -197,7 +197,7 @@ fn what_has_just_ended_leaves_when_memory_is_nearly_full() {
     assert_eq!(all.resident_instances, 6);
 
     let mut world = fill(all.resident_bytes);
-    assert!(world.tables.residents.find(&key(5)).is_none());
+    assert!(world.tables.record_cache.find(&key(5)).is_none());
     assert_eq!(world.tables.statistics().resident_instances, 5);
     assert!(world.tables.instance(&key(5)).expect("read").is_some());
     world.check();
@@ -222,7 +222,7 @@ fn what_was_used_lately_stays() {
         assert!(world.tables.instance(&key(number)).expect("read").is_some());
     }
     let is_resident =
-        |world: &World<_>, number| world.tables.residents.find(&key(number)).is_some();
+        |world: &World<_>, number| world.tables.record_cache.find(&key(number)).is_some();
     assert!(
         !is_resident(&world, 1),
         "all were used; the hand took the first it met"
@@ -372,7 +372,7 @@ fn snapshot_story<S: Subject>(subject: S) {
     let applied = world.tables.applied();
     world.apply(&Change::RemoveInstance { key: 0 });
     world.install_own_snapshot();
-    world.flush_is_refused();
+    world.flush_is_rejected();
     let mut world = World::new(world.subject, usize::MAX);
     assert_eq!(world.tables.applied(), applied);
     assert_eq!(world.tables.state_digest().expect("read"), digest);
@@ -399,7 +399,7 @@ impl<S: Subject> World<S> {
     }
 
     /// Checks that a flush fails, because the rows of these tables were replaced.
-    fn flush_is_refused(&self) {
+    fn flush_is_rejected(&self) {
         assert!(self.tables.durability().flush().is_err());
     }
 }

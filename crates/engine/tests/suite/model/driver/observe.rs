@@ -47,7 +47,7 @@ pub(super) fn reply(reply: &EngineReply) -> Reply {
         EngineReply::NotRewound(other) => panic!("the model does not describe {other:?}"),
         EngineReply::NotRaised(EventObstacle::Ended(it)) => Reply::Ended(status(it)),
         EngineReply::NotRaised(other) => panic!("the model does not describe {other:?}"),
-        EngineReply::Refused => Reply::Refused,
+        EngineReply::Rejected => Reply::Rejected,
         EngineReply::Purged { count, live } => Reply::Purged { count, live },
         EngineReply::Moved | EngineReply::Received { .. } => panic!("not a reply for clients"),
     }

@@ -3,7 +3,7 @@
 //! A leader leases a turn or a batch to one worker at a time. It forgets the lease when it crashes or the worker gives
 //! the work back. The worker may not know that, so its answer may still come.
 
-use longhaul_engine::batch::{self, Verdict};
+use longhaul_engine::batch::{self, BatchDecision};
 use longhaul_engine::history::event;
 use longhaul_engine::turn;
 use longhaul_engine::{Command, dispatch};
@@ -166,7 +166,7 @@ impl World {
             let answer = worker::batch_for_engine(&answer);
             batch::decide(&out.engine.context, answer, now, &mut || engine.fresh())
         };
-        let Verdict::Commit(complete) = verdict else {
+        let BatchDecision::Commit(complete) = verdict else {
             return Err(format!(
                 "an answer with results is to be committed, not {verdict:?}"
             ));

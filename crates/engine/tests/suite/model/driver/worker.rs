@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use longhaul_engine::Status as EngineStatus;
-use longhaul_engine::batch::{BatchAnswer as EngineBatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{BatchResponse as EngineBatchAnswer, EntityAction, OperationResult};
 use longhaul_engine::history::event;
-use longhaul_engine::turn::{Action, Answer, Decided, OperationRequest};
+use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
 use longhaul_types::Timestamp;
 
 use super::ENTITIES;
@@ -14,7 +14,7 @@ use super::engine::worker_failure;
 use super::names::Names;
 use crate::model::reference::{BatchItem, TurnItem};
 use crate::model::values::{
-    Act, BatchAnswer, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnAnswer, What,
+    Act, BatchResponse, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnAnswer, What,
 };
 use crate::steps::{BatchWork, Choice, IDS, Sending, TurnWork};
 
@@ -265,17 +265,17 @@ fn deed(choice: &Choice, now: Timestamp, fresh: &mut Fresh) -> Deed {
         | Choice::CallInside { .. }
         | Choice::Unlock { .. }
         | Choice::UnlockAll => unreachable!("depend on what the orchestrator remembers"),
-        Choice::Refused => unreachable!("beyond the model"),
+        Choice::Rejected => unreachable!("beyond the model"),
     }
 }
 
 /// Converts the model's answer into the engine's.
-pub(super) fn for_engine(answer: &TurnAnswer, now: Timestamp, names: &Names) -> Answer {
+pub(super) fn for_engine(answer: &TurnAnswer, now: Timestamp, names: &Names) -> TurnResponse {
     let decided = answer.acts.iter().map(|act| Decided {
         id: act.id,
         action: action(&act.deed, now, names),
     });
-    Answer {
+    TurnResponse {
         actions: decided.collect(),
         custom_status: answer.custom_status.clone().map(Into::into),
         trace: None,
@@ -379,7 +379,7 @@ fn action(deed: &Deed, now: Timestamp, names: &Names) -> Action {
 }
 
 /// Returns the answer to a batch.
-pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> BatchAnswer {
+pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> BatchResponse {
     let done = work.done.clamp(1, batch.operations.len());
     let operations = &batch.operations[..done];
     let results = operations.iter().map(|request| match work.fails {
@@ -413,7 +413,7 @@ pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> B
         },
         Sending::StartUnnamed => unreachable!("beyond the model"),
     });
-    BatchAnswer {
+    BatchResponse {
         results: results.collect(),
         state: (!work.deletes).then_some(state),
         sent: sent.collect(),
@@ -421,7 +421,7 @@ pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> B
 }
 
 /// Converts the model's answer into the engine's.
-pub(super) fn batch_for_engine(answer: &BatchAnswer) -> EngineBatchAnswer {
+pub(super) fn batch_for_engine(answer: &BatchResponse) -> EngineBatchAnswer {
     let results = answer.results.iter().map(|finish| match finish {
         Finish::Succeeded(output) => OperationResult::Completed(output.clone().map(Into::into)),
         Finish::Failed(text) => OperationResult::Failed(worker_failure(text)),

@@ -14,7 +14,7 @@ use super::orchestrations::Beginning;
 use super::post::Says;
 use super::slip::Slip;
 use crate::model::values::{
-    BatchAnswer, EntityView, Event, Failure, Finish, Id, Reply, Request, Sent, Text, What,
+    BatchResponse, EntityView, Event, Failure, Finish, Id, Reply, Request, Sent, Text, What,
 };
 
 /// One entity.
@@ -197,7 +197,7 @@ impl Model {
     /// CompleteEntityTask. The state becomes what the worker says, and operations without a result stay at the front.
     /// Callers get their results, once. Then the messages of the operations are sent, and then the next lock request in
     /// the queue is granted.
-    pub(crate) fn answer_batch(&mut self, batch: &BatchItem, answer: &BatchAnswer) -> Reply {
+    pub(crate) fn answer_batch(&mut self, batch: &BatchItem, answer: &BatchResponse) -> Reply {
         if !self.is_current_batch(batch) {
             return Reply::Stale;
         }

@@ -162,7 +162,7 @@ impl Model {
             return Reply::NotFound;
         };
         if !instance.is_live() || instance.sections.values().any(|inside| inside.entered) {
-            return Reply::Refused;
+            return Reply::Rejected;
         }
         self.end_by_force(id, reason, false);
         self.settle();

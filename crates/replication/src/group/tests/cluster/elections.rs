@@ -132,8 +132,8 @@ async fn followers_with_stalled_logs_do_not_keep_a_lease_alive() {
     drop(leader.propose(term, commands(98)));
     pass(4 * lease()).await;
     for _ in 0..20 {
-        let refused = time::timeout(lease(), leader.propose(term, commands(99))).await;
-        assert_eq!(refused, Ok(Err(ProposeError::RetryHere)));
+        let rejected = time::timeout(lease(), leader.propose(term, commands(99))).await;
+        assert_eq!(rejected, Ok(Err(ProposeError::RetryHere)));
         pass(lease() / 10).await;
     }
     disks.iter().for_each(|disk| disk.set_hanging(false));

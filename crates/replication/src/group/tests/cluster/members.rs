@@ -274,7 +274,7 @@ async fn a_transfer_with_proposals_on_their_way_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changes_that_cannot_be_are_refused() {
+async fn changes_that_cannot_be_are_rejected() {
     let mut cluster = Cluster::start(3).await;
     cluster.propose(&[0, 1, 2], 1).await;
     let (at, leader, _) = cluster.leader(&[0, 1, 2]).await;

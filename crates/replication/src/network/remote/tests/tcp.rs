@@ -253,7 +253,7 @@ pub(super) async fn start_links(
             backoff: BackoffConfig {
                 first: Duration::from_millis(20),
                 longest: Duration::from_millis(500),
-                refused: Duration::from_millis(500),
+                rejected: Duration::from_millis(500),
             },
             seed: id,
             ..GrpcConfig::default()

@@ -139,7 +139,7 @@ async fn every_way_to_end_or_replace_an_instance_names_the_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sign_ins_refusals_and_keys_are_logged() {
+async fn sign_ins_rejections_and_keys_are_logged() {
     let audit = AuditFile(new_dir());
     let node = Guarded::start(|config| config.auth.audit_file.0 = Some(audit.path())).await;
     let key = node.key("shop", "reader", &["orders"], None).await;

@@ -152,11 +152,11 @@ async fn http_routes_are_open_to_the_roles_in_the_table() {
                 let method: Method = method.parse().expect("a method");
                 let body = (method != Method::GET).then(|| json!({}));
                 let (head, answer) = node.send(method, &path, headers, body).await;
-                let refused = [StatusCode::FORBIDDEN, StatusCode::UNAUTHORIZED];
+                let rejected = [StatusCode::FORBIDDEN, StatusCode::UNAUTHORIZED];
                 let is_sign_in = route.contains("oauth2")
                     || *route == "/identity/token"
                     || *route == "/api/v1/session";
-                let may = is_sign_in || !refused.contains(&head.status);
+                let may = is_sign_in || !rejected.contains(&head.status);
                 if may != expected.iter().any(|it| it == role.name()) {
                     wrong.push(format!(
                         "{route} by {role} in {hub}: {} {answer}",

@@ -18,9 +18,9 @@ async fn keys_count_until_they_are_revoked() {
     client.hello().await.expect("accepted");
     start_instance(&client, "a").await.expect("allowed");
     let other = node.client(&key, "billing").await;
-    let refused = start_instance(&other, "a").await.expect_err("refused");
-    assert_eq!(refused.code, Code::PermissionDenied);
-    let says = refused.to_string();
+    let rejected = start_instance(&other, "a").await.expect_err("refused");
+    assert_eq!(rejected.code, Code::PermissionDenied);
+    let says = rejected.to_string();
     assert!(
         says.contains("the key shop") && says.contains("billing"),
         "{says}"
@@ -46,21 +46,21 @@ async fn keys_count_until_they_are_revoked() {
         .await;
     assert_eq!(status, StatusCode::NO_CONTENT);
     for key in [&key, newer] {
-        let refused = node
+        let rejected = node
             .client(key, "orders")
             .await
             .hello()
             .await
             .expect_err("revoked");
-        assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+        assert_eq!(rejected.code, Code::Unauthenticated, "{rejected}");
     }
     // Also on a connection that was open before.
-    let refused = client.hello().await.expect_err("revoked");
-    assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+    let rejected = client.hello().await.expect_err("revoked");
+    assert_eq!(rejected.code, Code::Unauthenticated, "{rejected}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn bad_credentials_are_refused_even_if_none_is_needed() {
+async fn bad_credentials_are_rejected_even_if_none_is_needed() {
     let node = Guarded::start(|config| {
         config.auth.anonymous = Anonymous::As(longhaul_auth::Role::Reader);
     })
@@ -74,13 +74,13 @@ async fn bad_credentials_are_refused_even_if_none_is_needed() {
     for bad in [&changed, "x", "lh_", "lt_abc", "a.b.c", &key[..54]] {
         let (status, answer) = node.ask(Some(bad), Method::GET, OVERVIEW, None).await;
         assert_eq!(status, StatusCode::UNAUTHORIZED, "{bad}: {answer}");
-        let refused = node
+        let rejected = node
             .client(bad, "default")
             .await
             .hello()
             .await
             .expect_err(bad);
-        assert_eq!(refused.code, Code::Unauthenticated, "{bad}");
+        assert_eq!(rejected.code, Code::Unauthenticated, "{bad}");
     }
     for value in ["", "Basic YTpi", &key] {
         let mut headers = HeaderMap::new();
@@ -177,11 +177,11 @@ async fn tokens_of_issuers_get_the_roles_of_their_grants() {
         .hello()
         .await
         .expect("accepted");
-    let refused = node.client(&token, "billing").await;
-    let refused = start_instance(&refused, "a")
+    let rejected = node.client(&token, "billing").await;
+    let rejected = start_instance(&rejected, "a")
         .await
         .expect_err("another hub");
-    assert_eq!(refused.code, Code::PermissionDenied, "{refused}");
+    assert_eq!(rejected.code, Code::PermissionDenied, "{rejected}");
 
     // A new key is fetched once, and then known.
     issuer.rotate();
@@ -202,12 +202,12 @@ async fn tokens_of_issuers_get_the_roles_of_their_grants() {
         ),
         (late, Code::Unauthenticated, "expired"),
     ] {
-        let refused = node
+        let rejected = node
             .client(&issuer.sign_with_old_key(&claims), "orders")
             .await;
-        let refused = refused.hello().await.expect_err(says);
-        assert_eq!(refused.code, code, "{refused}");
-        assert!(refused.to_string().contains(says), "{refused}");
+        let rejected = rejected.hello().await.expect_err(says);
+        assert_eq!(rejected.code, code, "{rejected}");
+        assert!(rejected.to_string().contains(says), "{rejected}");
     }
 
     // The token endpoint exchanges it for one of this cluster.
@@ -242,13 +242,13 @@ async fn an_issuer_that_is_down_makes_the_server_unavailable_and_not_the_token_w
     issuer.go_down();
     let node = Guarded::start(|config| issuer.configure(config)).await;
     let token = issuer.sign(&claims(&issuer.url));
-    let refused = node
+    let rejected = node
         .client(&token, "orders")
         .await
         .hello()
         .await
         .expect_err("unchecked");
-    assert_eq!(refused.code, Code::Unavailable, "{refused}");
+    assert_eq!(rejected.code, Code::Unavailable, "{rejected}");
     super::until(async || {
         let health = node
             .as_admin(Method::GET, "/api/v1/health", json!(null))

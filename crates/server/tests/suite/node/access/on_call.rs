@@ -212,9 +212,9 @@ async fn an_operator_cannot_test_guesses_with_a_filter() {
     let job =
         json!({ "action": "purge", "dryRun": true, "q": format!("status:failed -cause:{alias}") });
     let (node, path) = (&on_call.node, format!("{HUB}/batches"));
-    let (status, refusal) = node
+    let (status, rejection) = node
         .ask(Some(&node.admin), Method::POST, &path, Some(job))
         .await;
-    assert_eq!(status, StatusCode::BAD_REQUEST, "{refusal}");
-    assert!(refusal.to_string().contains("alias"), "{refusal}");
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{rejection}");
+    assert!(rejection.to_string().contains("alias"), "{rejection}");
 }

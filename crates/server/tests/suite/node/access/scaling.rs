@@ -26,12 +26,12 @@ async fn keda_signs_in_with_a_key_from_the_environment_of_the_workers() {
         (Some(mistyped), Code::Unauthenticated, "keyFromEnv"),
     ] {
         let metadata = metadata.map(|key| ("keyFromEnv", key));
-        let refused = Keda::connect(&node.node, metadata.as_slice()).await;
-        let refused = refused.poll().await.expect_err(expected);
-        assert_eq!(refused.code(), code, "{refused}");
-        assert!(refused.message().contains(expected), "{refused}");
+        let rejected = Keda::connect(&node.node, metadata.as_slice()).await;
+        let rejected = rejected.poll().await.expect_err(expected);
+        assert_eq!(rejected.code(), code, "{rejected}");
+        assert!(rejected.message().contains(expected), "{rejected}");
         for secret in [key.as_str(), &other, "not\n"] {
-            assert!(!refused.message().contains(secret), "{refused}");
+            assert!(!rejected.message().contains(secret), "{rejected}");
         }
     }
 

@@ -94,7 +94,7 @@ async fn a_person_with_200_groups_in_user_info_gets_a_short_cookie() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn user_info_about_another_person_is_refused() {
+async fn user_info_about_another_person_is_rejected() {
     let issuer = Issuer::start().await;
     *issuer.user_info.lock().expect("whole") = json!({ "sub": "bob", "groups": ["engineering"] });
     let (node, _dir) = node_with(&issuer).await;
@@ -113,14 +113,14 @@ async fn too_many_groups_for_entra_are_explained() {
     let mut claims = claims(&issuer.url);
     claims.as_object_mut().expect("claims").remove("groups");
     claims["_claim_names"] = json!({ "groups": "src1" });
-    let refused = node
+    let rejected = node
         .client(&issuer.sign(&claims), "orders")
         .await
         .hello()
         .await
         .expect_err("no grant");
     assert!(
-        refused.to_string().contains("because there are too many"),
-        "{refused}"
+        rejected.to_string().contains("because there are too many"),
+        "{rejected}"
     );
 }

@@ -33,8 +33,8 @@ async fn an_expired_stream_gets_no_work_and_ends_when_it_has_none() {
         (workers["items"][0]["draining"] == true).then_some(())
     })
     .await;
-    let refused = expiring.hello().await.expect_err("expired");
-    assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+    let rejected = expiring.hello().await.expect_err("expired");
+    assert_eq!(rejected.code, Code::Unauthenticated, "{rejected}");
     // The stream stays open for the turn that it holds, and others get new work.
     let mut second = client
         .work_items(GetWorkItemsRequest::default())
@@ -74,11 +74,11 @@ async fn the_work_of_an_expired_key_goes_to_others_once_its_result_is_rejected()
         completion_token,
         ..OrchestratorResponse::default()
     };
-    let refused = worker
+    let rejected = worker
         .complete_orchestration(answer)
         .await
         .expect_err("expired");
-    assert_eq!(refused.code, Code::Unauthenticated, "{refused}");
+    assert_eq!(rejected.code, Code::Unauthenticated, "{rejected}");
     assert_eq!(end_of(stream).await.code, Code::Unauthenticated);
 
     let client = node.client(&node.admin, "a").await;

@@ -31,10 +31,10 @@ async fn rights_are_enough_to_create_and_delete_a_hub_for_callers_who_sign_in() 
         (Method::POST, "/api/v1/hubs", creation),
         (Method::DELETE, "/api/v1/hubs/orders", confirmation),
     ] {
-        let (status, refusal) = node
+        let (status, rejection) = node
             .ask(None, method.clone(), path, Some(body.clone()))
             .await;
-        assert_eq!(status, StatusCode::FORBIDDEN, "{refusal}");
+        assert_eq!(status, StatusCode::FORBIDDEN, "{rejection}");
         node.as_admin(method, path, body).await;
     }
     assert_eq!(node.node.hubs().len(), 1);
@@ -151,4 +151,3 @@ async fn a_maintainer_sets_limits_in_its_own_task_hub_only() {
         assert_eq!(found, status, "{path}: {answer}");
     }
 }
-

@@ -75,8 +75,8 @@ async fn both_ports_need_tls_unless_plain_text_is_allowed() {
         hello(&node, "https", Some(&authority())).await.is_err(),
         "another authority"
     );
-    let refused = hello(&node, "http", None).await.expect_err("needs TLS");
-    assert!(refused.contains("use https://"), "{refused}");
+    let rejected = hello(&node, "http", None).await.expect_err("needs TLS");
+    assert!(rejected.contains("use https://"), "{rejected}");
     let (status, _) = get(dashboard_port(&node), Http::One, "/").await;
     assert_eq!(status, StatusCode::TEMPORARY_REDIRECT, "to HTTPS");
     for port in [dashboard_port(&node), node.ports().grpc.port] {
@@ -215,17 +215,17 @@ async fn an_open_connection_ends_with_its_certificate() {
         }
         life *= 2;
     };
-    let refusal = until(async || stub.clone().hello(()).await.err()).await;
+    let rejection = until(async || stub.clone().hello(()).await.err()).await;
     assert!(
-        refusal
+        rejection
             .message()
             .contains("certificate of this connection has expired"),
-        "{refusal}"
+        "{rejection}"
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revoked_certificates_are_refused() {
+async fn revoked_certificates_are_rejected() {
     let (clients, now) = (authority(), SystemTime::now());
     let list = CertificateRevocationListParams {
         this_update: now.into(),
@@ -275,11 +275,11 @@ async fn examples_use_tls_and_sign_in() {
         .await;
     assert_eq!(status, StatusCode::OK, "{connect}");
     let path = "/api/v1/connect?hub=a%0Aexport";
-    let (refused, _) = guarded
+    let (rejected, _) = guarded
         .ask(Some(&guarded.admin), Method::GET, path, None)
         .await;
     assert_eq!(
-        refused,
+        rejected,
         StatusCode::BAD_REQUEST,
         "names are part of commands"
     );

@@ -60,7 +60,7 @@ async fn a_job_spares_what_its_filter_leaves_out_and_stores_the_plain_syntax() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn oversized_requests_get_short_refusals() {
+async fn oversized_requests_get_short_rejections() {
     let dir = new_dir();
     let node = start_in(&dir).await;
     let (long, too_long) = ("9".repeat(500_000), "9".repeat(3 << 20));

@@ -184,8 +184,8 @@ async fn a_plan_reports_exclusions_that_match_nothing_and_its_suggestions_work()
         let warning = literal["terms"][0]["unmatched"].as_str().expect(q);
         assert_eq!(get(&node, &list(q)).await["terms"][0]["unmatched"], warning);
         let job = json!({ "action": "terminate", "q": q, "confirm": "default" });
-        let (_, refusal) = super::post(&node, &batches, job).await;
-        assert_eq!(refusal["error"]["message"], warning, "{refusal}");
+        let (_, rejection) = super::post(&node, &batches, job).await;
+        assert_eq!(rejection["error"]["message"], warning, "{rejection}");
         let followed = plan(warning.split('`').nth(3).expect("a suggestion")).await;
         assert_eq!(followed["matches"], left, "{warning}");
         assert!(

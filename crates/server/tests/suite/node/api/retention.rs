@@ -27,16 +27,16 @@ async fn a_period_that_deletes_instances_needs_a_confirmation() {
     .await;
     done(&node, &settings, json!({ "retention": "1h" })).await;
 
-    let (status, refusal) = post(&node, &settings, json!({ "retention": "0s" })).await;
+    let (status, rejection) = post(&node, &settings, json!({ "retention": "0s" })).await;
     assert_eq!(
-        (status.as_u16(), &refusal["error"]["field"]),
+        (status.as_u16(), &rejection["error"]["field"]),
         (409, &json!("confirm"))
     );
     assert!(
-        refusal
+        rejection
             .to_string()
             .contains("deletes 1 finished instance of"),
-        "{refusal}"
+        "{rejection}"
     );
     let set = [
         "hub",

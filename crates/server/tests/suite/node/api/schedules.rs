@@ -259,9 +259,9 @@ async fn a_backfill_repeats_a_purged_run_only_if_that_is_confirmed() {
     until(&node, &schedule, has_runs(2)).await;
     done(&node, &format!("{run}/purge"), json!({})).await;
 
-    let (status, refusal) = post(&node, &backfill, range.clone()).await;
+    let (status, rejection) = post(&node, &backfill, range.clone()).await;
     assert_eq!(
-        (status, &refusal["error"]["field"]),
+        (status, &rejection["error"]["field"]),
         (StatusCode::CONFLICT, &json!("allowRepeats"))
     );
     let line = "schedule backfill report --from 2020-01-01T06:00:00Z -o json --yes";

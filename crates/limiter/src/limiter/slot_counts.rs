@@ -13,13 +13,13 @@ pub(super) type SessionNumber = u32;
 type TenantHash = [u8; 8];
 
 #[derive(Debug)]
-pub(super) struct PlaceCounts {
+pub(super) struct SlotCounts {
     seed: u64,
     /// No count is zero.
     counts: BTreeMap<(TenantHash, SessionNumber), u32>,
 }
 
-impl PlaceCounts {
+impl SlotCounts {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             seed,
