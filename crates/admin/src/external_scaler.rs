@@ -76,6 +76,10 @@ struct StreamEndings {
 }
 
 impl Endings for StreamEndings {
+    fn is_stream(&self, call: &Parts<'_>) -> bool {
+        is_stream(call.path)
+    }
+
     fn of(&self, call: &Parts<'_>) -> Option<Ending> {
         if !is_stream(call.path) {
             return None;

@@ -49,6 +49,10 @@ pub(crate) struct LongCalls {
 }
 
 impl Endings for LongCalls {
+    fn is_stream(&self, call: &Parts<'_>) -> bool {
+        is_worker_stream(call.path)
+    }
+
     fn of(&self, call: &Parts<'_>) -> Option<Ending> {
         if !is_long(call.path) {
             return None;

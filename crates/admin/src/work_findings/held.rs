@@ -37,7 +37,7 @@ fn of_others(rows: &[&wire::WaitingWork], hub_name: &str) -> Option<wire::Findin
         names = names(rows),
     );
     let advice = phrase!(
-        "roll back the deployment or start a worker with matching code; {why} shows the error for one of them",
+        "roll back the deployment or start a worker with matching code; {why} explains one of them",
         why
     );
     Some(warning(hub_name, FindingKind::WorkHeld, what, advice))
@@ -55,7 +55,7 @@ fn of_entities(rows: &[&wire::WaitingWork], hub_name: &str) -> Option<wire::Find
         names = names(rows),
     );
     let advice = phrase!(
-        "`longhaul entity why {id} --hub {hub}` shows the error and the fix for one of them; usually its state has \
+        "`longhaul entity why {id} --hub {hub}` explains one of them; usually its state has \
          reached the payload limit, or the deployed code cannot run it",
         id = Phrase::name(id),
         hub

@@ -2,7 +2,7 @@
 //!
 //! If the connection were closed instead, clients would not know whether to call again.
 //!
-//! A wait that has its result always delivers it. Its headers are sent by then, and gRPC does not retry a call that has
+//! A wait that has its result is not ended. Its headers are sent by then, and gRPC does not retry a call that has
 //! received headers, so a status in place of the result would reach the application.
 //!
 //! Also reports whether a long call has ended here, or because its client or a proxy has cancelled it.
@@ -19,9 +19,6 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
-
-/// The only long method whose response is a stream.
-const STREAMING_METHOD: &str = "/GetWorkItems";
 
 /// Resolves when a call has to end, with the status for the client.
 pub type Ending = BoxFuture<'static, Status>;
@@ -53,6 +50,9 @@ pub type OnEnd = Box<dyn FnOnce(EndedBy) + Send>;
 pub trait Endings: Send + Sync + 'static {
     /// Returns the ending of a call; `None` for a short call, which ends by itself. Invoked for every call.
     fn of(&self, call: &Parts<'_>) -> Option<Ending>;
+
+    /// Returns whether the response of a long call is a stream, which can still be ended once it has begun.
+    fn is_stream(&self, call: &Parts<'_>) -> bool;
 
     /// Returns a function to call at the end of a long call.
     fn on_end(&self, _: &Parts<'_>) -> Option<OnEnd> {
@@ -102,7 +102,7 @@ where
         };
         let call = self.endings.of(&parts).map(|ending| LongCall {
             ending,
-            is_stream: parts.path.ends_with(STREAMING_METHOD),
+            is_stream: self.endings.is_stream(&parts),
             on_end: self.endings.on_end(&parts),
         });
         EndableFuture {
@@ -274,7 +274,13 @@ mod tests {
         ends: Arc<Mutex<Vec<EndedBy>>>,
     }
 
+    const STREAMING_METHOD: &str = "/Stream";
+
     impl Endings for When {
+        fn is_stream(&self, call: &Parts<'_>) -> bool {
+            call.path == STREAMING_METHOD
+        }
+
         fn of(&self, call: &Parts<'_>) -> Option<Ending> {
             let ended = self.ended.clone();
             let hub = call.headers.get("taskhub")?.to_str().ok()?.to_owned();
