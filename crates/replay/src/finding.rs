@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::changed_fields::ChangedInput;
 use crate::detail::Detail;
 
 /// The weight of a finding, the heaviest first.
@@ -82,6 +83,9 @@ pub(crate) struct Finding {
     /// Errors, program output and changed inputs. These vary by instance, so they do not affect grouping.
     #[serde(skip)]
     pub(crate) details: Vec<Detail>,
+    /// The changed fields. The other instances in the report decide which of them are named by default.
+    #[serde(skip)]
+    pub(crate) changed_input: Option<Box<ChangedInput>>,
 }
 
 impl Finding {
@@ -98,6 +102,7 @@ impl Finding {
         Self {
             cause,
             details: Vec::new(),
+            changed_input: None,
         }
     }
 

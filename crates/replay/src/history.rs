@@ -117,6 +117,8 @@ impl History {
                 continue;
             }
             let mut event = event.clone();
+            // Its bytes could spell a short word.
+            event.timestamp = None;
             // The name of the orchestration would hide fields such as `order_size`.
             if let Some(EventType::ExecutionStarted(start)) = &mut event.event_type {
                 start.name.clear();

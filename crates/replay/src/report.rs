@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 
 pub use self::outcome::{Policy, Verdict};
 use crate::Source;
-use crate::detail::Detail;
+use crate::changed_fields::Agreement;
+use crate::detail::{Detail, SHOW_DATA};
 use crate::finding::{Cause, Finding, Kind, Severity};
 use crate::history::{History, Orchestration};
 
@@ -90,6 +91,7 @@ struct Totals {
     open: u64,
     completed: u64,
     failed: u64,
+    agreement: Agreement,
 }
 
 /// The findings of one severity.
@@ -235,11 +237,7 @@ impl Report {
                 let details = details
                     .iter()
                     .filter(|it| cause.difference.is_none() || !it.is_non_determinism_error());
-                lines.extend(
-                    self.texts(details)
-                        .into_iter()
-                        .map(|it| ("", it.to_owned())),
-                );
+                lines.extend(self.texts(group, details).into_iter().map(|it| ("", it)));
                 let (example, remedy) = (&group.examples[0], group.remedy());
                 lines.push(("", format!("For example {example}. {remedy}")));
             }
@@ -257,7 +255,7 @@ impl Report {
         let groups = self.sections.values().flat_map(|it| it.groups.values());
         let findings = groups.map(|group| {
             let (mut json, kind) = (json!(group), group.finding.cause.kind);
-            json["details"] = json!(self.texts(&group.finding.details));
+            json["details"] = json!(self.texts(group, &group.finding.details));
             json["severity"] = json!(kind.severity());
             json["text"] = json!(self.headline(group));
             json["remedy"] = json!(group.remedy());
@@ -322,13 +320,20 @@ impl Report {
         self.add_to(Population::Failed, history, findings);
     }
 
-    fn add_to(&mut self, population: Population, history: &History, findings: Vec<Finding>) {
+    fn add_to(&mut self, population: Population, history: &History, mut findings: Vec<Finding>) {
         let orchestration = &history.orchestration;
         let totals = self.totals.entry(orchestration.clone()).or_default();
         match population {
             Population::Open => totals.open += 1,
             Population::Failed => totals.failed += 1,
             Population::Supplied | Population::Sampled => totals.completed += 1,
+        }
+        totals.agreement.add_recorded(history);
+        for changed in findings
+            .iter_mut()
+            .filter_map(|it| it.changed_input.as_mut())
+        {
+            totals.agreement.add_changed(changed);
         }
         self.has_messages |= history.has_messages();
         for finding in findings {
@@ -429,14 +434,26 @@ impl Report {
     }
 
     /// Returns the details that the report shows.
-    fn texts<'a>(&self, details: impl IntoIterator<Item = &'a Detail>) -> Vec<&'a str> {
+    fn texts<'a>(
+        &self,
+        group: &Group,
+        details: impl IntoIterator<Item = &'a Detail>,
+    ) -> Vec<String> {
         let texts = details
             .into_iter()
             .filter_map(|it| it.text(self.shows_data));
-        let mut texts = Vec::from_iter(texts);
+        let mut texts = Vec::from_iter(texts.map(str::to_owned));
         if !self.shows_data {
             // Two errors may differ only in their messages.
             texts.dedup();
+            if let (Some(changed), Some(orchestration)) =
+                (&group.finding.changed_input, &group.orchestration)
+            {
+                let fields = self.totals[orchestration].agreement.without_data(changed);
+                texts.push(format!(
+                    "{fields} (add {SHOW_DATA} to see all keys and the values)"
+                ));
+            }
         }
         texts
     }

@@ -14,10 +14,10 @@ use longhaul_types::excerpt;
 use prost_types::Timestamp;
 use serde_json::Value;
 
-use crate::changed_fields::{self, Inputs};
+use crate::changed_fields::ChangedInput;
 use crate::detail::{Detail, type_name};
 use crate::finding::{Difference, Finding, Kind, Severity};
-use crate::history::{Call, History, State, Step, Steps};
+use crate::history::{History, State, Step, Steps};
 
 /// Maximum length of an input in a report, in characters.
 const INPUT_CHARS_MAX: usize = 80;
@@ -293,8 +293,14 @@ fn find_other_input(history: &History, asked: &Steps<'_>) -> Option<Finding> {
             continue;
         }
         let values = [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok());
-        let finding =
-            |kind| Finding::about(kind, step).with(changed_input_details(history, [a, b], &values));
+        let finding = |kind| {
+            let changed = ChangedInput::new(a.name, &values, history.received().as_deref());
+            let details = [changed.with_data(), input_change(a.input, b.input)];
+            Finding {
+                changed_input: Some(Box::new(changed)),
+                ..Finding::about(kind, step).with(details.map(Detail::data))
+            }
+        };
         match &values {
             [Some(old), Some(new)] if extends(old, new) => {
                 added.get_or_insert_with(|| finding(Kind::AddedFields));
@@ -340,24 +346,6 @@ fn canonical(payload: Option<&str>) -> Option<String> {
         }
         Err(_) => text.to_owned(),
     })
-}
-
-/// Describes how the input of a step has changed.
-fn changed_input_details(
-    history: &History,
-    [old, new]: [&Call<'_>; 2],
-    values: &Inputs,
-) -> [Detail; 2] {
-    let changed = format!("input of `{}` changed", excerpt::of(old.name));
-    let fields = changed_fields::without_data(values, history.received().as_deref());
-    [
-        Detail::summarized(
-            format!("{changed}{}", changed_fields::all(values)),
-            &format!("{changed}{fields}"),
-            "all keys and the values",
-        ),
-        Detail::data(input_change(old.input, new.input)),
-    ]
 }
 
 /// Shows two inputs. Long ones are cut to the part around their first difference.

@@ -1,5 +1,7 @@
 //! Tables of histories, replies to both forms, and findings.
 
+use serde_json::json;
+
 use super::*;
 use crate::testing::{history, reply};
 use crate::{Policy, Report};
@@ -183,9 +185,17 @@ fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
 #[test]
 fn a_changed_input_keeps_its_values_out_of_the_details() {
     let found = findings(r#"act:a:{"size":1}"#, r#"act:a:{"size":2}"#, "").remove(0);
+    let mut report = Report::default();
+    report.add(&history(r#"act:a:{"size":1}"#), vec![found.clone()]);
+    let details = |report: &Report| report.json(Policy::default())["items"][0]["details"].clone();
     assert_eq!(
-        texts(&found, false),
-        ["input of `a` changed in size (add --show-data to see all keys and the values)"]
+        details(&report),
+        json!(["input of `a` changed in size (add --show-data to see all keys and the values)"])
+    );
+    report.add(&history(r#"act:a:{"other":1}"#), Vec::new());
+    assert_eq!(
+        details(&report),
+        json!(["input of `a` changed (add --show-data to see all keys and the values)"])
     );
     assert_eq!(
         texts(&found, true),
