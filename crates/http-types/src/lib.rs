@@ -92,7 +92,7 @@ pub use queues::{
     KEEP_PAUSES, OrphanedActivities, Pause, PauseRequest, Queue, QueueSeries, QueueSettings,
     Queues, QueuesChanged, QueuesRequest, Tenant, TenantSettings, Tenants,
 };
-pub use redact::Redact;
+pub use redact::{HIDDEN, MESSAGE_HIDDEN, Redact};
 pub use rewinds::{
     BatchRewindWarning, BatchRewinds, BatchRewoundStep, RewindChoice, RewindCondition, RewindPlan,
     RewindWarning, Rewound, RewoundActivity, RewoundChild, RewoundKind, RewoundMessage,

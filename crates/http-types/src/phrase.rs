@@ -33,6 +33,9 @@ pub struct PhrasePart {
     pub kind: PartKind,
     /// The part's text, without markup. A name or quote can contain any character.
     pub text: String,
+    /// What remains of a quote when it is redacted. The server does not send it.
+    #[serde(skip)]
+    redacted: Option<Phrase>,
 }
 
 /// Kind of part of a human-readable text.
@@ -81,6 +84,16 @@ impl Phrase {
         Self::of(PartKind::Quote, words.to_string())
     }
 
+    /// Creates a quote that [`Self::without_quotes`] replaces with `redacted`.
+    #[must_use]
+    pub fn quote_or(words: impl Display, redacted: Self) -> Self {
+        Self(vec![PhrasePart {
+            kind: PartKind::Quote,
+            text: words.to_string(),
+            redacted: Some(redacted),
+        }])
+    }
+
     /// Creates a value that Longhaul has formatted itself, such as a duration, a time or a rate.
     #[must_use]
     pub fn value(value: impl Display) -> Self {
@@ -126,6 +139,7 @@ impl Phrase {
             .map(|(kind, text)| PhrasePart {
                 kind: PartKind::named(kind),
                 text: text.to_owned(),
+                redacted: None,
             });
         Self(parts.collect())
     }
@@ -144,7 +158,10 @@ impl Phrase {
     #[must_use]
     pub fn without_quotes(&self) -> Self {
         let part = |part: &PhrasePart| match part.kind {
-            PartKind::Quote => Self::from(crate::redact::HIDDEN),
+            PartKind::Quote => part
+                .redacted
+                .clone()
+                .unwrap_or_else(|| crate::redact::HIDDEN.into()),
             kind => Self::of(kind, part.text.clone()),
         };
         Self::join(self.0.iter().map(part), "")
@@ -184,7 +201,11 @@ impl Phrase {
 
     fn of(kind: PartKind, text: String) -> Self {
         let mut phrase = Self::default();
-        phrase.push(PhrasePart { kind, text });
+        phrase.push(PhrasePart {
+            kind,
+            text,
+            redacted: None,
+        });
         phrase
     }
 
@@ -235,7 +256,7 @@ fn ends_with_colon(parts: &[PhrasePart]) -> bool {
 }
 
 fn written(parts: &[PhrasePart], quote: fn(&str) -> String) -> String {
-    let write = |PhrasePart { kind, text }: &PhrasePart| match kind {
+    let write = |PhrasePart { kind, text, .. }: &PhrasePart| match kind {
         PartKind::Text => text.clone(),
         PartKind::Name if is_one_word(text) => text.clone(),
         PartKind::Name => quoted(text),

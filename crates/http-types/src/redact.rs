@@ -2,12 +2,14 @@
 //! tags and the types of errors remain.
 
 use crate::{
-    Batch, Cause, ChainLink, FailedStep, OrchestrationRow, Overview, Phrase, Reason, Schedule,
-    ScheduleProblem, Why,
+    Batch, Cause, ChainLink, FailedStep, OrchestrationRow, Overview, PartKind, Phrase, Reason,
+    Schedule, ScheduleProblem, Why,
 };
 
 /// Stands for a text that was removed.
-pub(crate) const HIDDEN: &str = "(hidden)";
+pub const HIDDEN: &str = "(hidden)";
+/// Follows the type of an error whose message was removed.
+pub const MESSAGE_HIDDEN: &str = "(message hidden)";
 
 /// A response that can be shown without access to payloads.
 pub trait Redact {
@@ -40,6 +42,26 @@ fn optional_text(plain: &mut Option<String>, parts: &mut Phrase) {
 /// Returns what remains of an error.
 fn type_or_hidden(error_type: Option<&str>) -> String {
     error_type.unwrap_or(HIDDEN).to_owned()
+}
+
+impl Why {
+    /// Returns whether an error message or a reason was removed from it.
+    #[must_use]
+    pub fn has_hidden_text(&self) -> bool {
+        let reasons = self.reasons.iter().map(|it| &it.text_parts);
+        let links = self.chain.iter().flatten().map(|it| &it.text_parts);
+        let parts = reasons.chain(links).flat_map(Phrase::parts);
+        let mut ours = parts.filter(|it| it.kind == PartKind::Text);
+        ours.any(|it| it.text.contains(HIDDEN) || it.text.contains(MESSAGE_HIDDEN))
+    }
+}
+
+impl Cause {
+    /// Returns whether `cause` lacks the error's message.
+    #[must_use]
+    pub fn lacks_message(&self) -> bool {
+        self.cause == self.error_type.as_deref().unwrap_or(HIDDEN)
+    }
 }
 
 impl Redact for Why {

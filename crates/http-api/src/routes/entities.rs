@@ -204,8 +204,11 @@ pub(super) async fn why(
     Path((hub, id)): Path<(String, String)>,
 ) -> JsonResult<Why> {
     let hub = api.hub(&hub)?;
-    let why = why::instance(&api, &hub, entity_id(&id)?).await?;
-    ok_json(caller.shown(&hub.name, why))
+    let id = entity_id(&id)?;
+    match why::instance(&api, &hub, id.clone()).await {
+        Err(rejection) if rejection.code() == ErrorCode::NotFound => Err(no_entity(&hub, &id)),
+        explained => ok_json(caller.shown(&hub.name, explained?)),
+    }
 }
 
 /// Signals an entity. The entity is created if it does not exist.

@@ -9,7 +9,7 @@ use longhaul_partition::Awaited;
 use longhaul_types::{InstanceId, Status, WorkKind};
 use longhaul_work_reports::attention;
 
-use super::steps::sentence;
+use super::steps::error_sentence;
 use super::work::WorkerPool;
 use super::{Facts, reason};
 use crate::render;
@@ -46,7 +46,7 @@ impl Facts<'_> {
             subject,
             time = self.ago(hold.since),
             cause,
-            error = sentence(&error),
+            error = error_sentence(error_type, &error),
         );
         Reason {
             severity: Concern::Attention,

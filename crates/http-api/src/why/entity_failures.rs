@@ -7,7 +7,7 @@ use longhaul_engine::history::failure::{PAYLOAD_TOO_LARGE, innermost};
 use longhaul_http_types::{Concern, Phrase, Reason, ReasonKind, StateSize, WorkKind, phrase};
 use longhaul_types::excerpt;
 
-use super::steps::sentence;
+use super::steps::error_sentence;
 use super::{Facts, format, reason};
 use crate::render;
 
@@ -70,7 +70,8 @@ impl Facts<'_> {
     }
 
     fn last_failure(&self, what: Phrase, failures: &FailureCount) -> Reason {
-        let error = match innermost(&failures.details).unwrap_or_default() {
+        let (error_type, message) = innermost(&failures.details).unwrap_or_default();
+        let error = match (error_type, message) {
             ("", "") => "no error was reported".to_owned(),
             ("", text) | (text, "") => text.to_owned(),
             (kind, message) => format!("{kind}: {message}"),
@@ -81,7 +82,7 @@ impl Facts<'_> {
             what,
             operation = Phrase::name(&failures.operation),
             ago = self.ago(failures.at),
-            said = sentence(&error),
+            said = error_sentence(error_type, &error),
         );
         Reason {
             since: Some(render::time(failures.at)),

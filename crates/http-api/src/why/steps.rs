@@ -4,8 +4,8 @@ use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::cause::Cause;
 use longhaul_engine::history::progress::{NextAttempt, Step};
 use longhaul_http_types::{
-    ChainLink, Concern, FailedStep, Phrase, Reason, ReasonKind, StepKind, WorkKind,
-    is_non_determinism_error, phrase,
+    ChainLink, Concern, FailedStep, HIDDEN, MESSAGE_HIDDEN, Phrase, Reason, ReasonKind, StepKind,
+    WorkKind, is_non_determinism_error, phrase,
 };
 use longhaul_partition::Awaited;
 use longhaul_types::excerpt;
@@ -20,14 +20,16 @@ impl Facts<'_> {
     pub(super) fn failed(&self) -> Reason {
         let mismatch = self.non_determinism();
         let is_mismatch = mismatch.is_some();
-        let error = mismatch.or_else(|| self.failure.as_deref().and_then(error_text));
+        let cause = self.failure.as_deref().and_then(Cause::of);
+        let error = mismatch.or_else(|| cause.as_ref().and_then(error_text));
+        let error_type = cause.as_ref().map_or("", |it| &it.kind);
         let mut text = match &error {
             Some(error) if is_mismatch => {
                 Phrase::from(
                     "Failed because the code does not match the history (nondeterminism): ",
-                ) + sentence(error)
+                ) + error_sentence(error_type, error)
             }
-            Some(error) => Phrase::from("Failed: ") + sentence(error),
+            Some(error) => Phrase::from("Failed: ") + error_sentence(error_type, error),
             None => "Finished: failed.".into(),
         };
         let step = self.progress.given_up.as_ref().filter(|_| !is_mismatch);
@@ -175,11 +177,16 @@ impl Facts<'_> {
 
     fn retry(&self, step: &Step, next: NextAttempt) -> Reason {
         let failures = u32::try_from(step.failures.len()).unwrap_or(u32::MAX);
-        let error = step.error.as_deref().and_then(error_text);
+        let cause = step.error.as_deref().and_then(Cause::of);
+        let error = cause.as_ref().and_then(error_text);
+        let error_type = cause.as_ref().map_or("", |it| &it.kind);
         let (kind, name) = (kind_of(step), Phrase::name(&step.call.name));
         let mut text = phrase!("{kind} {name} has failed", kind, name);
         // Calls with other inputs may have failed, too, so this is not called the only failure.
-        text += match (failures, error.as_deref().map(sentence)) {
+        text += match (
+            failures,
+            error.as_deref().map(|it| error_sentence(error_type, it)),
+        ) {
             (1, Some(error)) => phrase!(" with {error}", error),
             (1, None) => ".".into(),
             (_, Some(error)) => phrase!(" {failures} times, last with {error}", failures, error),
@@ -253,14 +260,14 @@ impl Facts<'_> {
         let Some(flag) = &self.flag else {
             return;
         };
-        let (kinds, advice): (&[ReasonKind], _) = match flag.reason {
+        let (kinds, advice): (&[ReasonKind], Phrase) = match flag.reason {
             Flagged::Retrying => (
                 &[ReasonKind::Failing],
-                "fix the error so that the next attempt succeeds, or terminate the instance",
+                "fix the error so that the next attempt succeeds, or terminate the instance".into(),
             ),
             Flagged::Hanging => (
                 &[ReasonKind::AtWorker],
-                "restart the worker to run it again; if it normally takes this long, raise attention.hanging_after",
+                "restart the worker to run it again; if it normally takes this long, raise attention.hanging_after".into(),
             ),
             Flagged::Refused => (
                 &[
@@ -268,16 +275,20 @@ impl Facts<'_> {
                     ReasonKind::AtWorker,
                     ReasonKind::Queued,
                 ],
-                CAME_BACK_ADVICE,
+                CAME_BACK_ADVICE.into(),
             ),
             Flagged::IgnoredEvent => (
                 &[ReasonKind::ExternalEvent],
-                "if the name is misspelled, raise the event again with the name that the code waits for; if a bad deployment \
-                 ignored it, roll back and run `longhaul instance retry` with `--replay`",
+                phrase!(
+                    "if the name is misspelled, raise the event again with the name that the code waits for; if a bad deployment \
+                     ignored it, roll back and run `longhaul instance retry {id} --replay --hub {hub}`",
+                    id = Phrase::name(self.id),
+                    hub = Phrase::name(self.hub),
+                ),
             ),
             Flagged::Deadlocked => (
                 &[ReasonKind::Limited],
-                "remove the instance limit from its task queue so that it can start",
+                "remove the instance limit from its task queue so that it can start".into(),
             ),
             Flagged::Held => return self.apply_held_flag(flag, reasons),
             // The reasons for these need attention anyway.
@@ -317,12 +328,25 @@ fn kind_of(step: &Step) -> &'static str {
     }
 }
 
-fn error_text(failure: &[u8]) -> Option<String> {
-    Some(Cause::of(failure)?.in_short()).filter(|text| !text.is_empty())
+fn error_text(cause: &Cause) -> Option<String> {
+    Some(cause.in_short()).filter(|text| !text.is_empty())
 }
 
-/// Quotes an error at the end of a sentence, with a full stop unless it has an end.
-pub(super) fn sentence(error: &str) -> Phrase {
-    let has_end = error.ends_with(['.', '!', '?', '…']);
-    Phrase::quote(error) + (!has_end).then_some(".")
+/// Quotes a text at the end of a sentence, with a full stop unless it has an end.
+pub(super) fn sentence(words: &str) -> Phrase {
+    ending_quote(words, HIDDEN.into())
+}
+
+/// Like [`sentence`], for an error. Its type, which may be empty, remains for callers who cannot read the message.
+pub(super) fn error_sentence(error_type: &str, error: &str) -> Phrase {
+    let error_type = match error_type {
+        "" => "an error".into(),
+        name => Phrase::name(excerpt::of(name)),
+    };
+    ending_quote(error, error_type + " " + MESSAGE_HIDDEN)
+}
+
+fn ending_quote(words: &str, redacted: Phrase) -> Phrase {
+    let has_end = words.ends_with(['.', '!', '?', '…']);
+    Phrase::quote_or(words, redacted + has_end.then_some(".")) + (!has_end).then_some(".")
 }

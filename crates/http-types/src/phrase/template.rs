@@ -107,10 +107,13 @@ fn filled(section: &'static str, arguments: &[(&str, Phrase)]) -> Phrase {
 }
 
 fn command(words: &Phrase) -> Phrase {
-    let tokens = words.0.iter().map(|PhrasePart { kind, text }| match kind {
-        PartKind::Text | PartKind::Command => Token::Syntax(text),
-        PartKind::Name | PartKind::Quote => Token::Argument(text),
-    });
+    let tokens = words
+        .0
+        .iter()
+        .map(|PhrasePart { kind, text, .. }| match kind {
+            PartKind::Text | PartKind::Command => Token::Syntax(text),
+            PartKind::Name | PartKind::Quote => Token::Argument(text),
+        });
     let line = shell::command_line(tokens, shell::word_without_backticks);
     Phrase::of(PartKind::Command, line)
 }

@@ -4,6 +4,7 @@ use bytes::BytesMut;
 use longhaul_engine::attention::Reason as Flagged;
 use longhaul_engine::history::{event, frame};
 use longhaul_engine::instance::Tags;
+use longhaul_http_types::Redact;
 
 use super::*;
 
@@ -130,6 +131,9 @@ fn an_ignored_event_is_named_and_needs_attention_once_it_is_flagged() {
             "The last external event, Aproval, arrived 60 s ago and did not trigger a step."
         );
         assert_eq!((why.severity, why.reasons.len()), (severity, 1));
+        let advice = why.reasons[0].advice.as_deref().unwrap_or_default();
+        let command = "`longhaul instance retry order --replay --hub default`";
+        assert_eq!(advice.ends_with(command), severity == Attention, "{advice}");
     }
 }
 
@@ -178,5 +182,44 @@ fn an_entity_counts_the_orchestrations_that_wait_for_its_lock() {
     assert_eq!(
         why(&inspection, &[]).summary,
         "1 orchestration is waiting for the lock, because transfer-1 holds the entity lock."
+    );
+}
+
+#[test]
+fn a_redacted_explanation_keeps_the_type_of_the_error() {
+    let redacted = |facts: Facts<'_>| {
+        let mut why = explain(&facts);
+        assert!(!why.has_hidden_text());
+        why.redact();
+        assert!(why.has_hidden_text());
+        why.summary
+    };
+    let (failed, running) = (with_status(Status::Failed), running());
+    for (kind, message, expected) in [
+        (
+            "CardError",
+            "expired",
+            "Failed: CardError (message hidden).",
+        ),
+        (
+            "CardError",
+            "Expired!",
+            "Failed: CardError (message hidden).",
+        ),
+        ("", "Ada: expired", "Failed: an error (message hidden)."),
+    ] {
+        let facts = Facts {
+            failure: Some(event::failure_details(kind, message)),
+            ..facts(&failed, &[])
+        };
+        assert_eq!(redacted(facts), expected);
+    }
+    let retrying = Facts {
+        progress: failing(2, false),
+        ..facts(&running, &[])
+    };
+    assert_eq!(
+        redacted(retrying),
+        "Activity Charge has failed 2 times, last with Timeout (message hidden)."
     );
 }

@@ -157,6 +157,18 @@ async fn an_operator_finds_the_instances_of_each_problem() {
         ["paused"]
     );
 
+    let [why, _] = on_call
+        .both(&format!("{HUB}/orchestrations/expired/why"))
+        .await;
+    assert_eq!(why["summary"], "Failed: CardError (message hidden).");
+    let (_, missing) = on_call
+        .ask(&format!("{HUB}/entities/%40cart%40a/why"))
+        .await;
+    assert!(
+        missing.to_string().contains("there is no entity @cart@a"),
+        "{missing}"
+    );
+
     let [schedule, _] = on_call.both(&format!("{HUB}/schedules/nightly")).await;
     assert_eq!(column(&schedule["runs"], "cause"), ["CardError"]);
     let [one, whole] = on_call
