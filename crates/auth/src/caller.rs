@@ -113,7 +113,11 @@ impl Caller {
             Needs::AnyOf {
                 in_hub, on_cluster, ..
             } if !in_hub.is_empty() => {
-                let has = self.permissions.in_hub(hub);
+                let has = match (self.permissions.in_hub(hub), self.permissions.on_cluster()) {
+                    (here, _) if !here.is_empty() => here.to_string(),
+                    (_, cluster) if !cluster.is_empty() => format!("{cluster} on the cluster"),
+                    _ => self.only("permissions on other task hubs"),
+                };
                 let otherwise = match on_cluster.is_empty() {
                     true => String::new(),
                     false => format!(", or \"{}\" on the cluster", one_of(on_cluster)),
@@ -126,10 +130,21 @@ impl Caller {
             Needs::AnyOf { on_cluster, .. } => format!(
                 "permission denied: {who} needs the \"{}\" permission on the cluster (granted: {})",
                 one_of(on_cluster),
-                self.permissions.on_cluster()
+                match self.permissions.on_cluster() {
+                    cluster if !cluster.is_empty() => cluster.to_string(),
+                    _ => self.only("permissions on task hubs"),
+                }
             ),
             Needs::Nothing | Needs::SignIn => format!("{who} has no permissions here"),
         })
+    }
+
+    /// Describes the permissions of a caller who has none where the call needs them.
+    fn only(&self, elsewhere: &str) -> String {
+        match self.permissions.is_empty() {
+            true => "none".to_owned(),
+            false => format!("only {elsewhere}"),
+        }
     }
 }
 
@@ -215,5 +230,20 @@ mod tests {
             "permission denied: a caller without a credential needs the \"own\" permission \
              on the cluster (granted: observe, operate)"
         );
+        for (role, needs, granted) in [
+            (
+                Role::Operator,
+                start,
+                "(granted: observe, operate on the cluster)",
+            ),
+            (
+                Role::Reader,
+                backup,
+                "(granted: only permissions on task hubs)",
+            ),
+        ] {
+            let message = caller(Some(role)).forbidden(needs, "orders").0;
+            assert!(message.ends_with(granted), "{message}");
+        }
     }
 }
