@@ -1,7 +1,7 @@
 /** Failed orchestrations grouped by cause. A click lists those with one cause. */
 import { Link } from "@tanstack/react-router";
 import type { Breakdown, Cause } from "../api/types";
-import { causeTerm } from "../logic/causes";
+import { causeTerm, differOnlyInHiddenMessages } from "../logic/causes";
 import { count } from "../logic/numbers";
 import { type Column, DataTable } from "../parts/DataTable";
 import { Time } from "../parts/Time";
@@ -34,7 +34,13 @@ export function Causes({ hub, numbers, narrow, exclude }: Props) {
       </button>
       {cause.otherFailedSteps?.map(({ instanceId, index, name, failure }) => (
         <p key={`${index} ${instanceId}`} className="soft small clip">
-          Also in {cause.instanceId}: {name} failed with <code>{failure}</code>
+          Also in {cause.instanceId}: {name} failed
+          {failure !== undefined && (
+            <>
+              {" "}
+              with <code>{failure}</code>
+            </>
+          )}
         </p>
       ))}
     </>
@@ -57,6 +63,11 @@ export function Causes({ hub, numbers, narrow, exclude }: Props) {
         rows={causes}
         rowKey={causeTerm}
       />
+      {differOnlyInHiddenMessages(causes) && (
+        <p className="faint small">
+          Rows with the same cause differ in their error messages, which require the “read” permission.
+        </p>
+      )}
       {causes.length >= CAUSES_MAX && (
         <p className="faint small">Only the {CAUSES_MAX} most frequent causes are shown.</p>
       )}

@@ -10,6 +10,12 @@ export function causeTerm({ q }: Cause): string {
   return words(q)[0] ?? q;
 }
 
+/** Whether several causes look the same, because the caller cannot read their messages. */
+export function differOnlyInHiddenMessages(causes: Pick<Cause, "cause" | "errorType">[]): boolean {
+  const redacted = causes.filter(({ cause, errorType }) => cause === (errorType ?? "(hidden)"));
+  return new Set(redacted.map(({ cause }) => cause)).size < redacted.length;
+}
+
 /** Remembers the causes in a response, and returns the response. */
 export function rememberCauses<Response extends { causes?: Cause[] }>(response: Response): Response {
   if (texts.size > REMEMBERED_MAX) texts.clear();

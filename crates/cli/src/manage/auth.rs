@@ -149,6 +149,7 @@ fn described(signed_in: &SignedIn) -> Document {
     let hubs: Vec<String> = hubs
         .map(|it| format!("{} in {}", list(&it.rights), it.hubs))
         .collect();
+    let observes = signed_in.cluster_rights.iter().any(|it| it == "observe");
     let subject = signed_in.subject.as_deref();
     let mut known = vec![
         (
@@ -160,10 +161,10 @@ fn described(signed_in: &SignedIn) -> Document {
         ("credential", signed_in.credential.clone()),
         (
             "task hubs",
-            if hubs.is_empty() {
-                "none".to_owned()
-            } else {
-                hubs.join("; ")
+            match (hubs.is_empty(), observes) {
+                (true, true) => "list and diagnose instances in all, without payloads".to_owned(),
+                (true, false) => "none".to_owned(),
+                (false, _) => hubs.join("; "),
             },
         ),
         ("cluster", list(&signed_in.cluster_rights)),

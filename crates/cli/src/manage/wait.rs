@@ -67,6 +67,12 @@ fn reasons(why: &Why) -> Document {
         said.push(("also", other_failure(step)));
         said.extend(step.input.as_deref().map(|it| ("input", input(it))));
     }
+    if why.has_hidden_text() {
+        said.push((
+            "",
+            "Viewing hidden text requires the \"read\" permission.".to_owned(),
+        ));
+    }
     match said.is_empty() {
         true => one_line(&why.summary_parts.or_plain(&why.summary).for_terminal()).into(),
         false => Document::sentences(said),

@@ -32,8 +32,8 @@ pub(super) async fn show(args: WatchedHub, session: &mut Session<'_>) -> Result<
 fn groups(found: &Attention, hub: &str, clock: &Clock) -> Document {
     let at_least = if found.complete { "" } else { "At least " };
     let mut document = Document::from(match found.total {
-        0 if found.complete => "No instance needs attention.\n".to_owned(),
-        0 => "None of the examined instances needs attention.\n".to_owned(),
+        0 if found.complete => format!("No instance in task hub {hub} needs attention.\n"),
+        0 => format!("None of the examined instances in task hub {hub} needs attention.\n"),
         1 => format!("{at_least}1 instance needs attention.\n"),
         total => {
             format!("{at_least}{total} instances need attention, sub-orchestrations included.\n")

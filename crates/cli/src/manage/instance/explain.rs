@@ -1,5 +1,7 @@
 //! Explains failures: their causes, what a rewind would do, and how two runs differ.
 
+use std::collections::BTreeSet;
+
 use longhaul_http_types::{
     Breakdown, ComparedStep, Comparison, Difference, Field, Phrase, RewindPlan, Step, StepKind,
     StepOutcome, Term,
@@ -88,6 +90,13 @@ fn groups(found: &Breakdown, hub: &str, clock: &Clock) -> Document {
             sentence: Some("CAUSE"),
         },
     );
+    let mut seen = BTreeSet::new();
+    let mut redacted = found.causes.iter().filter(|it| it.lacks_message());
+    if redacted.any(|it| !seen.insert(&it.cause)) {
+        document.push(
+            "Rows with the same cause differ in their error messages, which require the \"read\" permission.\n",
+        );
+    }
     for cause in &found.causes {
         if let Some(others) = &cause.other_failed_steps {
             let id = Phrase::name(&cause.instance_id).for_terminal();

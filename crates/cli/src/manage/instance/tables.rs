@@ -33,9 +33,7 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
     if wide {
         heading.extend(["PARENT", "TAGS", "CUSTOM STATUS"]);
     }
-    let has_failures = items
-        .iter()
-        .any(|row| row.failure.is_some() || row.attention.is_some() || row.last_error.is_some());
+    let has_failures = items.iter().any(|row| !problem(row).is_empty());
     if has_failures {
         heading.push("CAUSE");
     }

@@ -155,7 +155,11 @@ async fn attention_tells_none_from_unknown() {
     for complete in [true, false] {
         api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "total": 0, "complete": complete, "groups": [] }));
         let text = typed(&api, &["instance", "attention"]).await.results;
-        assert_eq!(text == "No instance needs attention.\n", complete, "{text}");
+        assert!(
+            text.contains("in task hub default needs attention"),
+            "{text}"
+        );
+        assert_eq!(text.starts_with("No instance "), complete, "{text}");
     }
     api.answer(
         404,
@@ -165,6 +169,48 @@ async fn attention_tells_none_from_unknown() {
     assert!(
         message.ends_with("a different release; upgrade it"),
         "{message}"
+    );
+}
+
+#[tokio::test]
+async fn an_operator_is_told_what_is_hidden_and_what_is_not() {
+    let api = FakeApi::start().await;
+    let now = "2026-12-18T12:00:00Z";
+
+    let mut list = answer_to("instance list");
+    list["items"] = json!([{ "instanceId": "a", "name": "Pay", "status": "Failed", "createdAt": now, "updatedAt": now, "cause": "CardError" }]);
+    api.answer(200, list);
+    let list = typed(&api, &["instance", "list"]).await.results;
+    assert!(
+        list.contains("CAUSE") && list.contains("CardError"),
+        "{list}"
+    );
+
+    let text = Phrase::from("Failed: CardError (message hidden).");
+    let reason = json!({ "kind": "ended", "severity": "attention", "text": text.plain(), "textParts": text });
+    api.answer(200, json!({ "asOf": now, "summary": "", "waiting": false, "severity": "attention", "reasons": [reason, reason] }));
+    let why = typed(&api, &["instance", "why", "a"]).await.results;
+    assert_eq!(why.matches("\"read\" permission").count(), 1, "{why}");
+
+    for (second, has_note) in [("CardError", true), ("Timeout", false)] {
+        let causes = ["CardError", second].map(|it| {
+            json!({ "cause": it, "errorType": it, "count": 1, "orchestrations": [], "first": now, "last": now, "instanceId": "a", "q": "cause:1" })
+        });
+        api.answer(200, json!({ "asOf": now, "total": 2, "complete": true, "byStatus": {}, "causes": causes, "terms": [] }));
+        let causes = typed(&api, &["instance", "causes"]).await.results;
+        assert!(causes.contains(second), "{causes}");
+        assert_eq!(
+            causes.contains("differ in their error messages"),
+            has_note,
+            "{causes}"
+        );
+    }
+
+    api.answer(200, json!({ "subject": "the key on-call", "credential": "key", "clusterRights": ["observe", "operate"], "hubRights": [] }));
+    let caller = typed(&api, &["auth", "whoami"]).await.results;
+    assert!(
+        caller.contains("diagnose instances") && !caller.contains("none"),
+        "{caller}"
     );
 }
 
