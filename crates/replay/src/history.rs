@@ -123,7 +123,7 @@ impl History {
             if let Some(EventType::ExecutionStarted(start)) = &mut event.event_type {
                 start.name.clear();
             }
-            // The encoding has each text as it is, whichever field of whichever event contains it.
+            // The encoding has each text as it is, from every field of every event.
             text.push('\n');
             text += &String::from_utf8_lossy(&event.encode_to_vec());
         }

@@ -152,8 +152,8 @@ fn held_work_has_one_finding_with_or_without_workers() {
         assert_eq!(
             check(rows, streams, &["work-held"]),
             "task hub orders is holding 7 work items, because the deployed code cannot run Order and Ship; roll back the \
-             deployment or start a worker with matching code; `longhaul instance why order-7 --hub orders` shows the \
-             error for one of them"
+             deployment or start a worker with matching code; `longhaul instance why order-7 --hub orders` explains \
+             one of them"
         );
     }
     let entities = ["a", "b", "c", "d"].map(|it| held(2, it, 1, &format!("@{it}@1")));

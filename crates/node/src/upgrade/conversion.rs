@@ -27,7 +27,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(100);
 /// Interval of the log lines that say what the conversion waits for.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What a call to another node has shown.
+/// The result of a call to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Probe {
     /// It speaks the baseline protocol.

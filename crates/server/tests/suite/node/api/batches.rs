@@ -53,7 +53,7 @@ async fn a_job_spares_what_its_filter_leaves_out_and_stores_the_plain_syntax() {
     let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
     let job = until(&node, &path, |it| it["state"] != "running").await;
     assert_eq!(job["terms"][0]["text"], "-name:\"My flow\"");
-    assert_eq!(job["terms"][2]["text"], "duration<2h");
+    assert_eq!(job["terms"][2]["text"], "duration<2H");
     assert_eq!(job["done"], 1);
     let spared = get(&node, &format!("{HUB}/orchestrations/spared")).await;
     assert_eq!(spared["status"], "Pending");
