@@ -15,15 +15,18 @@
 //! An item is in one of these states, or the dispatcher does not know it. Items beyond the [windows](crate::paging) wait only on disk,
 //! and most [held](crate::holds) items only have a small record.
 //!
-//! The dispatcher has only the operations that change several components. Callers use a component directly for the others, and
-//! [`report`](crate::report) to read.
+//! Other crates change the components only through the dispatcher. They read them through shared references, or with
+//! [`report`](crate::report).
 
 mod claim;
 mod completion;
+mod components;
+mod events;
 mod extended_sessions;
 mod held_items;
 mod ready_work;
 mod redelivery;
+mod responses;
 mod slow_workers;
 mod takeover;
 mod task_queues;
@@ -33,6 +36,7 @@ use longhaul_types::{HashRange, PartitionId, Timestamp};
 
 pub use self::claim::{ClaimRequest, Served};
 pub use self::completion::Settled;
+pub use self::components::QueueWork;
 pub use self::extended_sessions::Continued;
 pub use self::held_items::{HeldItems, NextMismatch};
 pub use self::ready_work::Activities;
@@ -50,31 +54,31 @@ use crate::{
 #[derive(Debug)]
 pub struct Dispatcher {
     /// The state of each item.
-    pub tracker: ItemTracker,
+    pub(crate) tracker: ItemTracker,
     pub(crate) queue: ReadyQueue,
     /// The items that wait only on disk.
-    pub paging: Paging,
+    pub(crate) paging: Paging,
     /// The items that are at workers.
-    pub leases: LeaseTable,
+    pub(crate) leases: LeaseTable,
     pub(crate) stalls: Stalls,
     /// The items that are held because of a code mismatch.
-    pub holds: Holds,
+    pub(crate) holds: Holds,
     /// The limits of task queues.
-    pub flow_control: FlowControl,
+    pub(crate) flow_control: FlowControl,
     /// Sizes of the next batches of entities whose batches were lost.
-    pub batch_limits: BatchLimits,
+    pub(crate) batch_limits: BatchLimits,
     /// Turns whose message is not committed yet.
-    pub early: EarlyTurns,
+    pub(crate) early: EarlyTurns,
     /// The answers of workers that echo no completion tokens.
-    pub tokenless: Tokenless,
+    pub(crate) tokenless: Tokenless,
     /// Statistics.
-    pub recorder: Recorder,
+    pub(crate) recorder: Recorder,
     /// The things that the partition has to do.
-    pub effects: Effects,
+    pub(crate) effects: Effects,
     /// The latest time that was passed to [`Dispatcher::time_is`].
-    pub now: Timestamp,
+    pub(crate) now: Timestamp,
     /// Whether the node's memory for waiting work has no room for more leases.
-    pub is_memory_full: bool,
+    pub(crate) is_memory_full: bool,
     /// Items that were ready by this time may have been leased by an earlier leader.
     pub(crate) led_since: Timestamp,
     partition: PartitionId,

@@ -9,7 +9,7 @@ use longhaul_engine::instance::InboxMessage;
 
 /// The messages that begin early turns and are not applied yet, each with the number of its log entry.
 #[derive(Debug, Default)]
-pub struct EarlyTurns(HashMap<InstanceKey, (u64, InboxMessage)>);
+pub(crate) struct EarlyTurns(HashMap<InstanceKey, (u64, InboxMessage)>);
 
 impl EarlyTurns {
     pub(crate) fn insert(&mut self, key: InstanceKey, entry: u64, message: InboxMessage) {
@@ -25,7 +25,7 @@ impl EarlyTurns {
     }
 
     /// Follows the end of an entry, which may have been applied or not. From now on its turns are read from the inboxes.
-    pub fn end_entry(&mut self, entry: u64) {
+    pub(crate) fn end_entry(&mut self, entry: u64) {
         if !self.0.is_empty() {
             self.0.retain(|_, (of, _)| *of != entry);
         }

@@ -10,15 +10,15 @@ use crate::{Class, Item, WorkKind};
 
 /// The pending effects of a dispatcher. The partition drains them before it releases its lock.
 #[derive(Debug, Default)]
-pub struct Effects {
+pub(crate) struct Effects {
     /// Classes of the work that has become ready. Streams that accept it must be woken.
-    pub woken: Vec<(HubId, WorkKind, Class)>,
+    pub(crate) woken: Vec<(HubId, WorkKind, Class)>,
     /// Instances and entities whose item was removed without a commit. They may have work to offer.
-    pub released: Vec<InstanceKey>,
+    pub(crate) released: Vec<InstanceKey>,
     /// Items to offer again after a delay.
-    pub delayed: Vec<Delayed>,
+    pub(crate) delayed: Vec<Delayed>,
     /// Turns to propose. They end terminated instances that are too large for their workers.
-    pub ended: Vec<CompleteTurn>,
+    pub(crate) ended: Vec<CompleteTurn>,
 }
 
 /// A delayed item, and for how long it is delayed.

@@ -57,17 +57,18 @@ pub use claimed::{ActivityOut, Claimed};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
     Activities, ClaimRequest, Continued, Dispatcher, HeldItems, LeaderTerm, NextMismatch,
-    RECONNECT_MAX, Served, Settled, Takeover,
+    QueueWork, RECONNECT_MAX, Served, Settled, Takeover,
 };
-pub use early::EarlyTurns;
-pub use effects::{Delayed, Effects, Offer};
+use early::EarlyTurns;
+use effects::Effects;
+pub use effects::{Delayed, Offer};
 pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
 pub use extensions::{Extensions, SCHEDULE_ENTITY, wakes_schedule};
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, instant};
 pub use holds::Holds;
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
-pub use lease::batch_limits::BatchLimits;
+use lease::batch_limits::BatchLimits;
 pub use lease::history_fetch::HistoryFetch;
 pub use lease::redelivery_policy::RedeliveryPolicy;
 pub use lease::suspicion::Suspicion;

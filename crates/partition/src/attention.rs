@@ -146,7 +146,7 @@ impl Leader {
     /// Returns the term and the number of resortings, each of which makes the positions of a survey invalid. Returns `None` while
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
-        let resortings = self.dispatcher.flow_control.resortings(hub)?;
+        let resortings = self.dispatcher.flow_control().resortings(hub)?;
         (self.attention_scans.has_examined
             && self.attention_scans.knows_workers
             && !self.is_withholding())

@@ -136,9 +136,7 @@ impl Partition {
         answering: &Answering,
         compute: impl FnOnce(&TurnContext, Now) -> Result<CompleteTurn, NoBeginning>,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let begun = self
-            .begin(answering, |it, id| it.leases.begin_turn(id))
-            .await?;
+        let begun = self.begin(answering, |it, id| it.begin_turn(id)).await?;
         let (call, BegunTurn { context, .. }, guard) = match begun {
             Begun::Leased(call, begun, guard) => (call, begun, guard),
             Begun::Over(outcome) => return Ok(outcome),
@@ -297,7 +295,7 @@ impl Partition {
     ) -> Result<(), PartialTooLarge> {
         let kept = self
             .shared
-            .with_dispatcher(|it| it.leases.buffer_encoded(lease, index, part));
+            .with_dispatcher(|it| it.buffer_encoded(lease, index, part));
         kept.unwrap_or(Ok(()))
     }
 
@@ -306,7 +304,7 @@ impl Partition {
     pub fn encoded_parts(&self, lease: LeaseId) -> Vec<Bytes> {
         let parts = self
             .shared
-            .with_dispatcher(|it| it.leases.encoded_parts(lease));
+            .with_dispatcher(|it| it.leases().encoded_parts(lease));
         parts.unwrap_or_default()
     }
 
@@ -315,7 +313,7 @@ impl Partition {
     pub fn load(&self, hub: HubId) -> Load {
         let load = self
             .shared
-            .with_dispatcher(|it| report::load(it, hub, it.now));
+            .with_dispatcher(|it| report::load(it, hub, it.now()));
         load.unwrap_or_default()
     }
 

@@ -206,7 +206,7 @@ impl Shared {
     /// Drops the state of a leader. The leases of its workers are kept for the next leader.
     pub(crate) fn end_leadership(&self, mut leader: Leader) {
         let leases = leader.dispatcher.release_all();
-        let stats = std::mem::take(&mut leader.dispatcher.recorder.stats);
+        let stats = leader.dispatcher.take_last_stats();
         self.uncollected.lock().get_or_insert_default().merge(stats);
         if let Some(worker_streams) = self.worker_streams.upgrade() {
             worker_streams.leases().add(leases);

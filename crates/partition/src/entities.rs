@@ -108,10 +108,7 @@ impl Partition {
     ) -> Result<Rejected, ProposeError> {
         let operations = context.operations.len();
         self.shared.with_leader(|leader, _, _| {
-            leader
-                .dispatcher
-                .batch_limits
-                .isolate(&context.key, operations);
+            leader.dispatcher.batch_rejected(&context.key, operations);
             Ok(())
         });
         Ok(if operations > 1 {
@@ -145,9 +142,9 @@ impl Partition {
     /// Counts a failure of the entity's batch. Returns whether there were too many in a row, now or before it was held.
     fn is_hopeless(&self, key: &InstanceKey) -> bool {
         let failures_max = self.shared.config.batch_failures_max;
-        let is_hopeless = self.shared.with_dispatcher(|it| {
-            it.has_held_signal(key) || it.tracker.count_failure(key) >= failures_max
-        });
+        let is_hopeless = self
+            .shared
+            .with_dispatcher(|it| it.has_held_signal(key) || it.batch_failed(key) >= failures_max);
         is_hopeless == Some(true)
     }
 }

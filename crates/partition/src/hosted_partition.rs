@@ -101,7 +101,7 @@ impl HostedPartition for Partition {
 
     fn drain_foreign(&self, streams: &BTreeSet<(NodeId, u64)>) {
         self.shared
-            .with_dispatcher(|it| it.leases.drain_foreign(streams));
+            .with_dispatcher(|it| it.leases().drain_foreign(streams));
     }
 
     fn yield_to(&self, request: &LeasesRequest) {

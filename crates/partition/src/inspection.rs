@@ -192,7 +192,7 @@ impl Partition {
     pub fn recent_work(&self, hub: Option<HubId>) -> Vec<RecentWork> {
         let now = self.shared.now().at;
         self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder.recent_work(hub, now)))
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder().recent_work(hub, now)))
             .unwrap_or_default()
     }
 
@@ -201,7 +201,7 @@ impl Partition {
     #[must_use]
     pub fn changes(&self, hub: Option<HubId>) -> Option<u64> {
         self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder.changes(hub)))
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder().changes(hub)))
     }
 
     /// Returns the statistics since the last call; `None` if this replica has not led since then.

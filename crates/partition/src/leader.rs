@@ -157,10 +157,8 @@ impl Leader {
         if matches!(reply, Reply::Done | Reply::Replaced) {
             self.dispatcher.commit(target);
             if let CommandTarget::Batch(key) = target {
-                match tables.entity(key)?.is_some_and(Entity::batch_ready) {
-                    true => self.dispatcher.batch_limits.grow(key),
-                    false => self.dispatcher.batch_limits.remove(key),
-                }
+                let has_more = tables.entity(key)?.is_some_and(Entity::batch_ready);
+                self.dispatcher.batch_committed(key, has_more);
             }
         }
         for effect in effects {
@@ -185,7 +183,7 @@ impl Leader {
     ) -> Result<(), TableFault> {
         let instance = tables.instance(key)?;
         if instance.is_some_and(|it| it.status.is_terminal() && it.is_active()) {
-            self.dispatcher.tracker.set_ended(key, true);
+            self.dispatcher.instance_ended(key);
         }
         self.symptoms.follow(key, instance);
         Ok(())
@@ -230,12 +228,11 @@ impl Leader {
                 self.drop_stale_alarms(tables, &key)?;
             }
             Effect::BatchVoided { key } => {
-                self.dispatcher.void_turn(&key);
-                self.dispatcher.batch_limits.remove(&key);
+                self.dispatcher.void_batch(&key);
                 self.drop_stale_alarms(tables, &key)?;
             }
             Effect::OperationsFailed { key, failures } => {
-                self.dispatcher.recorder.operations_failed(&key, &failures);
+                self.dispatcher.operations_failed(&key, &failures);
             }
             Effect::BatchReady { ref key } if is_built_in(&key.id) => {
                 self.run_alarm(tables, effect, notifications)?
@@ -258,7 +255,7 @@ impl Leader {
             }
             Effect::OutboxGrew { target } => {
                 if let Entry::Vacant(nothing) = self.outbox.entry(target) {
-                    nothing.insert(self.dispatcher.now);
+                    nothing.insert(self.dispatcher.now());
                     notifications.outbox = true;
                 }
             }
@@ -310,7 +307,7 @@ impl Leader {
     /// Returns the time as it was last set.
     fn now(&self) -> Now {
         Now {
-            at: self.dispatcher.now,
+            at: self.dispatcher.now(),
             ahead: self.ahead,
         }
     }
@@ -404,9 +401,9 @@ impl Leader {
         now: impl FnOnce() -> Now,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        if !self.dispatcher.effects.released.is_empty() {
+        if let Some(released) = self.dispatcher.take_released() {
             let now = now();
-            for key in std::mem::take(&mut self.dispatcher.effects.released) {
+            for key in released {
                 self.reconsider(tables, &key, now, notifications)?;
             }
         }
@@ -424,12 +421,10 @@ impl Leader {
         self.reconsider_released(tables, now, notifications)?;
         HeldItems(&mut self.dispatcher).refill();
         self.sort(tables, notifications)?;
-        let effects = &mut self.dispatcher.effects;
-        for (offer, delay) in effects.delayed.drain(..) {
+        let Notifications { turns, work, .. } = notifications;
+        for (offer, delay) in self.dispatcher.drain_effects(turns, work) {
             notifications.timers |= self.timers.delay(delay, offer);
         }
-        notifications.turns.append(&mut effects.ended);
-        notifications.work.append(&mut effects.woken);
         Ok(())
     }
 
@@ -477,8 +472,7 @@ impl Leader {
     pub(crate) fn fired(&mut self, alarms: &[Alarm], now: Timestamp) {
         for alarm in alarms {
             if let Alarm::Fire(timer, due) = alarm {
-                let hub = self.dispatcher.recorder.stats.hubs.entry(timer.key.hub);
-                hub.or_default().timers.record(now.since(*due));
+                self.dispatcher.timer_fired(timer.key.hub, now.since(*due));
             }
         }
     }

@@ -198,7 +198,7 @@ impl Machine for PartitionMachine {
                 }
             }
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
-                leader.dispatcher.early.end_entry(batch.number);
+                leader.dispatcher.entry_ended(batch.number);
             }
             if let Some(leader) = leader {
                 leader

@@ -137,7 +137,7 @@ impl Partition {
     pub fn knows(&self, lease: LeaseId) -> bool {
         let known = self
             .shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.leases.contains(lease)));
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.leases().contains(lease)));
         known.unwrap_or(false)
     }
 
@@ -154,7 +154,7 @@ impl Partition {
 
     pub(crate) fn count_stale(&self, hub: HubId, kind: WorkKind) {
         self.shared.with_leader(|leader, _, _| {
-            leader.dispatcher.recorder.stats.work(hub, kind).stale += 1;
+            leader.dispatcher.count_stale(hub, kind);
             Ok(())
         });
     }
@@ -340,7 +340,7 @@ impl Partition {
     pub fn turn_lease(&self, id: LeaseId) -> Option<TurnLease> {
         let begun = self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.note_token(id);
-            Ok(leader.dispatcher.leases.begin_turn(id))
+            Ok(leader.dispatcher.begin_turn(id))
         })??;
         Some(self.guard_turn(begun))
     }
@@ -397,9 +397,9 @@ impl Partition {
         part: TurnResponse,
         bytes: usize,
     ) -> Result<(), PartialTooLarge> {
-        let buffered = self.shared.with_leader(|leader, _, _| {
-            Ok(leader.dispatcher.leases.buffer_part(id, index, part, bytes))
-        });
+        let buffered = self
+            .shared
+            .with_leader(|leader, _, _| Ok(leader.dispatcher.buffer_part(id, index, part, bytes)));
         buffered.unwrap_or(Ok(()))
     }
 
@@ -537,8 +537,9 @@ impl Partition {
             .await?;
         if let Some((key, failure)) = failure {
             self.shared.with_leader(|leader, _, _| {
-                let stats = &mut leader.dispatcher.recorder.stats;
-                stats.activity_failed(name, lease.worker, at, &key, &failure);
+                leader
+                    .dispatcher
+                    .activity_failed(name, lease.worker, at, &key, &failure);
                 Ok(())
             });
         }
@@ -548,10 +549,7 @@ impl Partition {
     /// Records that the whole history of an instance was sent to the worker that has its turn.
     pub fn note_history_sent(&self, key: &InstanceKey) {
         self.shared.with_leader(|leader, _, _| {
-            let Dispatcher {
-                leases, tracker, ..
-            } = &mut leader.dispatcher;
-            leases.note_history_sent(tracker, key);
+            leader.dispatcher.note_history_sent(key);
             Ok(())
         });
     }
@@ -587,8 +585,7 @@ impl Partition {
         let config = &self.shared.config;
         let overdue = self.shared.with_dispatcher(|dispatcher| {
             dispatcher.release_idle();
-            dispatcher.flow_control.sweep_gates();
-            dispatcher.tokenless.expire(&dispatcher.tracker);
+            dispatcher.sweep();
             let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
             dispatcher.check_leases(config.turn_patience);
             dispatcher.take_back_reconnecting();
@@ -653,8 +650,8 @@ impl Partition {
             resident_instances: stats.resident_instances as u64,
             resident_bytes: stats.resident_bytes as u64,
             queued: leader.map_or(0, |it| report::queued(&it.dispatcher) as u64),
-            parked: leader.map_or([0; 3], |it| it.dispatcher.tracker.parked()),
-            held: leader.map_or([0; 3], |it| it.dispatcher.holds.counts()),
+            parked: leader.map_or([0; 3], |it| it.dispatcher.tracker().parked()),
+            held: leader.map_or([0; 3], |it| it.dispatcher.holds().counts()),
             timers: leader.map_or(0, Leader::timer_count),
             waiters: leader.map_or(0, |it| it.waiters.len() as u64),
             outboxes: leader.map_or(0, |it| {

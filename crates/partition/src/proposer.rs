@@ -307,7 +307,7 @@ impl Proposer {
         let callers = {
             let mut core = self.shared.core.lock();
             if let Some(leader) = &mut core.leader {
-                leader.dispatcher.early.end_entry(number);
+                leader.dispatcher.entry_ended(number);
             }
             core.calls.remove(&number)
         };

@@ -23,9 +23,7 @@ impl Partition {
                 .map_or(Timestamp::EPOCH, |it| it.created_at);
             let dispatcher = &mut leader.dispatcher;
             dispatcher.time_is(now);
-            dispatcher.tokenless.note_worker(key.hub);
-            let attribution = dispatcher.attribute(key, created_at, answer);
-            Ok(attribution.and_then(|id| dispatcher.leases.begin_turn(id)))
+            Ok(dispatcher.begin_tokenless_turn(key, created_at, answer))
         });
         let found = found.unwrap_or(Attribution::Late);
         found.and_then(|begun| Some(self.guard_turn(begun)))
@@ -38,14 +36,7 @@ impl Partition {
         key: &InstanceKey,
         task_id: i32,
     ) -> Option<ActivityLease> {
-        let find = |dispatcher: &mut Dispatcher| {
-            dispatcher.tokenless.note_worker(key.hub);
-            let lease = dispatcher.leases.of_task(&dispatcher.tracker, key, task_id);
-            if lease.is_none() {
-                dispatcher.flow_control.note_late_answer_of(key, task_id);
-            }
-            lease
-        };
+        let find = |dispatcher: &mut Dispatcher| dispatcher.attribute_result(key, task_id);
         if let Some(lease) = self.begin_activity(key, find) {
             return Some(lease);
         }
@@ -59,7 +50,7 @@ impl Partition {
     #[must_use]
     pub fn successor_of(&self, lease: longhaul_dispatch::LeaseId) -> Option<u64> {
         self.shared.with_leader(|leader, _, _| {
-            let leases = &leader.dispatcher.leases;
+            let leases = leader.dispatcher.leases();
             Ok((!leases.is_own(lease)).then(|| leases.leadership()))
         })?
     }

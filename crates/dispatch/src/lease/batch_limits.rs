@@ -14,7 +14,7 @@ use longhaul_types::limits::ENTITY_BATCH_OPERATIONS_MAX;
 
 /// The limits of entities that have operations ready. Most entities have none.
 #[derive(Debug, Default)]
-pub struct BatchLimits(HashMap<InstanceKey, Limit>);
+pub(crate) struct BatchLimits(HashMap<InstanceKey, Limit>);
 
 #[derive(Clone, Copy, Debug)]
 enum Limit {
@@ -51,13 +51,13 @@ impl BatchLimits {
     }
 
     /// Begins again with one operation, because a batch has come back or may have been lost.
-    pub fn shrink(&mut self, key: &InstanceKey) {
+    pub(crate) fn shrink(&mut self, key: &InstanceKey) {
         self.run_singly(key, 1);
     }
 
     /// Hands out the operations of a rejected batch singly, to find those that are at fault. The next operation is included, because
     /// it is likely to fail, too, and would run twice in a larger batch.
-    pub fn isolate(&mut self, key: &InstanceKey, operations: usize) {
+    pub(crate) fn isolate(&mut self, key: &InstanceKey, operations: usize) {
         self.run_singly(key, operations + 1);
     }
 
@@ -70,7 +70,7 @@ impl BatchLimits {
     }
 
     /// Follows the commit of a batch after which more operations are ready.
-    pub fn grow(&mut self, key: &InstanceKey) {
+    pub(crate) fn grow(&mut self, key: &InstanceKey) {
         let Some(limit) = self.0.get_mut(key) else {
             return;
         };
@@ -85,7 +85,7 @@ impl BatchLimits {
     }
 
     /// Removes the limit of an entity that has no operation ready.
-    pub fn remove(&mut self, key: &InstanceKey) {
+    pub(crate) fn remove(&mut self, key: &InstanceKey) {
         self.0.remove(key);
     }
 }

@@ -15,7 +15,7 @@ use crate::{DispatchStats, RecentWork, WorkKind};
 pub struct Recorder {
     partition: PartitionId,
     /// Counters and latencies since they were last collected.
-    pub stats: DispatchStats,
+    pub(crate) stats: DispatchStats,
     worker_times: WorkerTimes,
     /// Number of times that an instance was created or changed its status, by hub.
     changes: HashMap<HubId, u64>,
@@ -62,7 +62,7 @@ impl Recorder {
 
     /// Follows the commit of a batch with failures. Every drop is logged. Failed operations are logged once for each name between
     /// two collections of the statistics, because programs use them to reject requests.
-    pub fn operations_failed(&mut self, key: &InstanceKey, failures: &Failures) {
+    pub(crate) fn operations_failed(&mut self, key: &InstanceKey, failures: &Failures) {
         let is_first = self.stats.operations_failed(key, failures);
         if let Some(failed) = failures.failed.as_ref().filter(|_| is_first) {
             tracing::info!(

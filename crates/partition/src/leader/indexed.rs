@@ -115,7 +115,7 @@ impl Leader {
         self.end_access(tables, || now, notifications)?;
         self.count_memory();
         notifications.reading |=
-            self.has_marks_to_read() || self.dispatcher.paging.has_unread(None);
+            self.has_marks_to_read() || self.dispatcher.paging().has_unread(None);
         Ok(())
     }
 
@@ -185,7 +185,9 @@ impl Leader {
     }
 
     fn wants_rows(&self) -> bool {
-        self.dispatcher.paging.wants_rows(&self.dispatcher.tracker)
+        self.dispatcher
+            .paging()
+            .wants_rows(self.dispatcher.tracker())
     }
 
     /// Reads a page of the rows for which the windows have room.
@@ -201,7 +203,7 @@ impl Leader {
             notifications.reading |= self.wants_rows();
         }
         // Setting an item aside writes nothing, so no checkpoint would wake the job.
-        notifications.reading |= !self.indexed.is_ticking && self.dispatcher.paging.needs_ticks();
+        notifications.reading |= !self.indexed.is_ticking & self.dispatcher.paging().needs_ticks();
         Ok(())
     }
 
@@ -225,7 +227,7 @@ impl Leader {
         if self.until_next_page().is_zero() {
             self.read_next_page(tables, page, now, notifications)?;
         }
-        let paging = &self.dispatcher.paging;
+        let paging = self.dispatcher.paging();
         let is_ticking = paging.has_unread(None) || paging.needs_ticks() || self.lacks_signs();
         self.indexed.is_ticking = is_ticking;
         Ok(if self.wants_rows() {
@@ -241,7 +243,6 @@ impl Leader {
     pub(crate) fn find_holders(&mut self, tables: &mut PartitionTables) -> Result<(), TableFault> {
         if self.indexed.state.is_complete {
             self.dispatcher
-                .flow_control
                 .find_holders_in_index(&*self.indexed.index, || tables.unwritten_keys())?;
         }
         Ok(())

@@ -27,7 +27,8 @@ impl Leader {
         let written = self.indexed.written_bytes.max(pinned).min(bytes);
         self.unwritten_bytes = (bytes - written) as u64;
         self.memory.set(written);
-        self.dispatcher.is_memory_full = self.memory.budget().is_nearly_full();
+        self.dispatcher
+            .memory_counted(self.memory.budget().is_nearly_full());
     }
 
     /// Drops the alarms of an instance or entity that its record no longer needs.

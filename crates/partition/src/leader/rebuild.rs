@@ -36,7 +36,7 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<Self, TableFault> {
         let indexed = Indexed::open(tables, limits, now);
-        dispatcher.paging.open(
+        dispatcher.open_index(
             indexed.index.clone(),
             limits.items,
             limits.given_back_items_min,
@@ -190,7 +190,10 @@ impl Leader {
             && (self.unread.is_some()
                 || self.read_early.is_some()
                 || !self.withheld.is_empty()
-                || self.dispatcher.paging.has_unread(Some(WorkKind::Activity)))
+                || self
+                    .dispatcher
+                    .paging()
+                    .has_unread(Some(WorkKind::Activity)))
     }
 
     pub(super) fn activities(&self) -> Activities {
@@ -220,6 +223,6 @@ impl Leader {
         for offer in std::mem::take(&mut self.withheld) {
             self.dispatcher.offer_delayed(offer);
         }
-        self.dispatcher.paging.wake();
+        self.dispatcher.wake_windows();
     }
 }

@@ -32,7 +32,7 @@ impl Leader {
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         self.fill_windows(tables, notifications)?;
-        if self.dispatcher.flow_control.has_changes()
+        if self.dispatcher.flow_control().has_changes()
             && let Some(due) = self.dispatcher.sort(tables)?
         {
             self.tend_by(due, notifications);

@@ -49,7 +49,7 @@ pub(super) fn admit(
         _ => return Ok(()),
     };
     let adds_activities = activities > 0;
-    let adds_other_work = created > usize::from(dispatcher.paging.is_last_of_class(&item));
+    let adds_other_work = created > usize::from(dispatcher.paging().is_last_of_class(&item));
     if !adds_activities && !adds_other_work {
         return Ok(());
     }

@@ -98,6 +98,6 @@ impl Partition {
     /// Follows the result of a search, if this replica leads.
     pub fn note_search(&self, hub: HubId, account: &Account, finding: &Finding) {
         self.shared
-            .with_dispatcher(|it| it.flow_control.note_search(hub, account, finding, it.now));
+            .with_dispatcher(|it| it.search_ended(hub, account, finding));
     }
 }

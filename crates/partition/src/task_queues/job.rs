@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use longhaul_dispatch::{Dispatcher, Failure, FailureCause, Item};
+use longhaul_dispatch::{Failure, FailureCause, Item, QueueWork};
 use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
@@ -37,16 +37,13 @@ pub(crate) async fn run(partition: Partition) {
             leader
                 .dispatcher
                 .tend_task_queues(tables, shared.config.rebuild_page, has_workers)?;
-            let Dispatcher {
-                flow_control,
-                leases,
-                ..
-            } = &mut leader.dispatcher;
-            let (sessions, failures) = (
-                flow_control.take_new_sessions(),
-                flow_control.take_failures(leases),
-            );
-            let searches = flow_control.take_due_searches(shared.config.rebuild_page);
+            let QueueWork {
+                sessions,
+                failures,
+                searches,
+            } = leader
+                .dispatcher
+                .take_queue_work(shared.config.rebuild_page);
             shared.task_queues.ask_for_searches(searches);
             leader.next_tending = leader.limiters.tick();
             leader.sort(tables, notifications)?;
@@ -101,7 +98,7 @@ async fn fail(
     let shared = &partition.shared;
     let found = shared.with_leader(|leader, tables, _| {
         let item = Item::Activity(key.clone(), seq);
-        let is_redelivered = leader.dispatcher.tracker.is_redelivered(&item);
+        let is_redelivered = leader.dispatcher.tracker().is_redelivered(&item);
         Ok(map::get::<Activity>(tables, &key, seq)?.map(|it| (it, is_redelivered)))
     });
     let Some((activity, is_redelivered)) = found.flatten() else {
@@ -151,9 +148,9 @@ async fn fail(
         }
     }
     shared.with_leader(|leader, _, _| {
-        let stats = &mut leader.dispatcher.recorder.stats;
-        stats.activity_failed(name, None, at, &key, &details);
-        stats.queue(key.hub, &queue).count_failure(cause);
+        let dispatcher = &mut leader.dispatcher;
+        dispatcher.activity_failed(name, None, at, &key, &details);
+        dispatcher.count_queue_failure(key.hub, &queue, cause);
         Ok(())
     });
 }

@@ -66,7 +66,6 @@ impl SessionJob {
         self.partition.shared.with_leader(|leader, _, _| {
             Ok(leader
                 .dispatcher
-                .flow_control
                 .gate_of(self.hub, &self.news)
                 .and_then(|(gate, _)| act(gate)))
         })?
@@ -78,7 +77,6 @@ impl SessionJob {
                 let knows_leases = !leader.awaits_leases();
                 Ok(leader
                     .dispatcher
-                    .flow_control
                     .gate_of(self.hub, &self.news)
                     .map(|(_, knows_instances)| knows_leases && knows_instances))
             });
@@ -165,7 +163,6 @@ impl SessionJob {
             };
             let gate = leader
                 .dispatcher
-                .flow_control
                 .gate_of(self.hub, &self.news)
                 .filter(|(_, is_counted)| *is_counted);
             Ok(gate.map(|(gate, _)| gate.open(limiter, id)))
