@@ -16,7 +16,7 @@ const LOOKS_MAX: u32 = 20;
 /// Returns whether a leader has an item in any state. Its figures and its streams do not count those that are delayed, are held, have
 /// a permit, or are on their way to another node.
 pub(crate) fn has_work(partition: &Partition) -> bool {
-    let backlog = partition.backlog(None).unwrap_or_default();
+    let backlog = partition.diagnostics().backlog(None).unwrap_or_default();
     let mut rows = backlog.iter();
     rows.any(|work| {
         work.queued + work.out + work.delayed > 0 || work.held.iter().any(|it| it.items > 0)
@@ -33,7 +33,7 @@ pub(crate) async fn watch(world: World, partitions: Partitions) {
         let queued: u64 = partitions
             .all_hosted()
             .iter()
-            .map(|it| it.figures().queued)
+            .map(|it| it.diagnostics().figures().queued)
             .sum();
         let before = std::mem::replace(&mut handed_out, world.handed_out());
         looks = if queued > 0 && before == handed_out {

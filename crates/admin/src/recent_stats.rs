@@ -143,7 +143,7 @@ pub(crate) async fn run(
         interval.tick().await;
         let mut stats = DispatchStats::default();
         for partition in partitions.all_hosted() {
-            if let Some(taken) = partition.take_stats() {
+            if let Some(taken) = partition.diagnostics().take_stats() {
                 stats.merge(taken);
             }
         }

@@ -102,7 +102,7 @@ impl Monitor {
                 BTreeMap::from_iter(catalog.hubs.list().map(|it| (it.id, it.name.to_string())));
             let partitions = self.router.partitions();
             let mut led = partitions.all_hosted();
-            led.retain(|it| it.figures().leads);
+            led.retain(|it| it.diagnostics().figures().leads);
             let count = partitions.map().count();
             let was_split = std::mem::replace(&mut partition_count, count) != count;
             checked.retain(|id, _| !was_split && led.iter().any(|it| it.id() == *id));
@@ -147,6 +147,7 @@ impl Monitor {
                     // Taken first, so that a slow check does not make the schedules that it has read look late.
                     let now = self.clock.now();
                     let page = partition
+                        .diagnostics()
                         .local_entities(kind.query(*hub), after, PAGE)
                         .await?;
                     checked.rest += REST_PER_READ;
@@ -183,6 +184,7 @@ impl Monitor {
         if check.needs_mailbox() {
             checked.rest += REST_PER_READ;
             inspection = partition
+                .diagnostics()
                 .inspect(&InstanceKey::new(hub, check.schedule.entity.clone()))
                 .await?;
         }

@@ -29,12 +29,12 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
         ..wire::Work::default()
     };
     for partition in partitions.all_hosted() {
-        if let Some(backlog) = partition.backlog(hub) {
+        if let Some(backlog) = partition.diagnostics().backlog(hub) {
             work.partitions.push(partition.id().0.into());
-            work.changes += partition.changes(hub).unwrap_or(0);
+            work.changes += partition.diagnostics().changes(hub).unwrap_or(0);
             work.waiting.extend(backlog.into_iter().map(waiting));
         }
-        if let Some(figures) = partition.task_queue_figures(hub) {
+        if let Some(figures) = partition.diagnostics().task_queue_figures(hub) {
             task_queues::add_partition(&mut work, figures, &partitions.map());
         }
     }
@@ -45,7 +45,7 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
 fn recent(partitions: &Partitions, hub: HubId) -> Vec<wire::RecentWork> {
     let mut means = BTreeMap::<_, f64>::new();
     for partition in partitions.all_hosted() {
-        for work in partition.recent_work(Some(hub)) {
+        for work in partition.diagnostics().recent_work(Some(hub)) {
             *means
                 .entry((work.kind as u32, work.name, work.version))
                 .or_default() += work.mean_out;

@@ -39,7 +39,7 @@ struct Replica {
 impl Replica {
     fn of(partition: &Partition) -> Self {
         Self {
-            figures: partition.figures(),
+            figures: partition.diagnostics().figures(),
             progress: partition.group().progress(),
             file_bytes: partition.file_bytes(),
             is_splitting: partition.is_splitting(),

@@ -30,10 +30,17 @@ impl Partition {
         limit: usize,
     ) -> Result<Vec<(u64, Tombstone)>, ReadError> {
         self.barrier().await?;
-        if self.shared.task_queues.of(hub).pause_of_restore().is_some() {
+        if self
+            .shared
+            .node
+            .task_queues
+            .of(hub)
+            .pause_of_restore()
+            .is_some()
+        {
             return Ok(Vec::new());
         }
-        let now = self.shared.now().real() - self.shared.config.tombstone_delay;
+        let now = self.shared.now().real() - self.shared.node.config.tombstone_delay;
         Ok(blobs::due(
             &mut self.shared.core.lock().tables,
             hub,

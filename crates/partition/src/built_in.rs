@@ -11,9 +11,9 @@ use crate::timers::Alarm;
 
 /// Returns the command that commits the outcome of a batch, and the alarm that runs the batch again if the command fails.
 pub(crate) fn run(shared: &Shared, batch: &Batch) -> (Command, Vec<Alarm>) {
-    let mut fresh = || fresh_execution(&*shared.randomness);
+    let mut fresh = || fresh_execution(&*shared.node.randomness);
     let mut outcome = longhaul_cron::run(batch, shared.now().real(), &mut fresh);
-    let percent = shared.config.start_trace_percent;
+    let percent = shared.node.config.start_trace_percent;
     for message in outcome.messages.iter_mut().filter(|_| percent > 0) {
         if let MessageBody::Start(run) = &mut message.body {
             let parent = TraceParent::start(run.execution.as_str(), percent);

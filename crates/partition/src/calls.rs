@@ -14,6 +14,7 @@
 //! repetition takes effect, because an event that arrives twice does less harm than one that is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::requests::{Call, RecentRequests};
@@ -21,15 +22,16 @@ use longhaul_engine::{Command, Reply, RequestId, Tables};
 use longhaul_types::Timestamp;
 use parking_lot::Mutex;
 
+use crate::command_queue::CommandQueue;
+use crate::core::Shared;
 use crate::errors::ProposeError;
-use crate::partition::Partition;
 
 /// How long after a call a repetition of it is recognised. By then a library has reached a node again, or has given up.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
 
 /// Calls of clients that are in progress.
 #[derive(Debug, Default)]
-pub(crate) struct Calls(Mutex<State>);
+struct Calls(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -141,9 +143,24 @@ fn nothing() -> Command {
     Command::FireTimers(Vec::new())
 }
 
-impl Partition {
+/// Submits the commands of clients.
+pub(crate) struct ClientCalls {
+    shared: Arc<Shared>,
+    queue: Arc<CommandQueue>,
+    calls: Calls,
+}
+
+impl ClientCalls {
+    pub(crate) fn new(shared: Arc<Shared>, queue: Arc<CommandQueue>) -> Self {
+        Self {
+            shared,
+            queue,
+            calls: Calls::default(),
+        }
+    }
+
     /// Proposes a command. If it repeats a call that has taken effect, returns the reply to that call instead.
-    pub(crate) async fn submit_call(&self, command: Command) -> Result<Reply, ProposeError> {
+    pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
         let named = match &command {
             Command::Once { request, command } => {
                 let purges = matches!(**command, Command::Purge { .. });
@@ -152,22 +169,22 @@ impl Partition {
             _ => None,
         };
         let Some((request, call, purges)) = named else {
-            return self.submit(command).await;
+            return self.queue.submit(command).await;
         };
-        let mut under_way = self.shared.calls.begin(call.content);
+        let mut under_way = self.calls.begin(call.content);
         if call.attempts == 0 {
             if under_way.is_only() && self.was_answered(request, call.content) {
                 self.push_ahead(remember(repeats_itself(call.content)))?;
             }
-            return self.submit(command).await;
+            return self.queue.submit(command).await;
         }
         if purges {
             return self.purge_again(command, call, &mut under_way).await;
         }
         // When this is applied, every command that was proposed earlier has been applied, or never will be.
-        self.submit(nothing()).await?;
+        self.queue.submit(nothing()).await?;
         let Some((earlier, reply)) = self.take_earlier(call, &mut under_way) else {
-            return self.submit(command).await;
+            return self.queue.submit(command).await;
         };
         let recognised = Call {
             attempts: call.attempts,
@@ -175,7 +192,7 @@ impl Partition {
         };
         // Another node may forward this repetition again.
         self.push_ahead(remember(request))?;
-        self.submit(remember(recognised.into())).await?;
+        self.queue.submit(remember(recognised.into())).await?;
         Ok(reply)
     }
 
@@ -187,7 +204,7 @@ impl Partition {
         call: Call,
         under_way: &mut UnderWay<'_>,
     ) -> Result<Reply, ProposeError> {
-        let reply = self.submit(command).await?;
+        let reply = self.queue.submit(command).await?;
         if !matches!(reply, Reply::Purged { count: 0, .. }) {
             return Ok(reply);
         }
@@ -216,7 +233,7 @@ impl Partition {
 
     /// Queues a command before the next one, without waiting for its reply.
     fn push_ahead(&self, command: Command) -> Result<(), ProposeError> {
-        self.shared.queue.push(command, None)
+        self.queue.push(command, None)
     }
 }
 

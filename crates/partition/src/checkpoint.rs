@@ -12,25 +12,103 @@
 //! The tables may be replaced by those of another replica while a checkpoint of the old ones is written. The result of
 //! that checkpoint is ignored.
 
+pub(crate) mod relief;
+
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use longhaul_engine::TableFault;
-use longhaul_replication::{Group, Stopped};
+use longhaul_replication::{Group, Position, Stopped};
 use longhaul_storage::tables::{Checkpoint, Durability};
-use tokio::sync::watch;
+use longhaul_storage::{PartitionTables, RowsView};
+use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::Instant;
 
 use crate::core::{Core, Shared};
+use crate::errors::ReadError;
 use crate::leader::Notifications;
-use crate::relief;
 
 /// How often a partition whose checkpoint interval is zero checks whether its log can be purged.
 const WRITE_THROUGH_LOOK: Duration = Duration::from_secs(1);
 
 /// Least pause between two checkpoints for the upkeep of the index. Otherwise it is as long as the last one has taken.
 const UPKEEP_PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// The limits and the progress of a replica's checkpoints.
+pub(crate) struct Checkpoints {
+    shared: Arc<Shared>,
+    /// See [`crate::Config::unwritten_bytes_max`].
+    unwritten_bytes_max: AtomicU64,
+    /// At least [`crate::Config::durable_checkpoint_bytes`].
+    durable_bytes: AtomicU64,
+    /// Held while a checkpoint is made.
+    one_at_a_time: Mutex<()>,
+    /// Makes the next checkpoint begin at once.
+    wanted: Notify,
+    /// Notified when changed records have been written to storage.
+    written: Notify,
+}
+
+impl Checkpoints {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        let config = &shared.node.config;
+        Self {
+            unwritten_bytes_max: config.unwritten_bytes_max.into(),
+            durable_bytes: config.durable_checkpoint_bytes.into(),
+            one_at_a_time: Mutex::default(),
+            wanted: Notify::new(),
+            written: Notify::new(),
+            shared,
+        }
+    }
+
+    /// Returns how many bytes of changes may be unwritten.
+    pub(crate) fn unwritten_bytes_max(&self) -> u64 {
+        self.unwritten_bytes_max.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn limit_unwritten(&self, bytes_max: u64) {
+        self.unwritten_bytes_max.store(bytes_max, Ordering::Relaxed);
+    }
+
+    /// Sets the bytes of log after which the rows are flushed.
+    pub(crate) fn allow_unflushed_log(&self, bytes: u64) {
+        let bytes = bytes.max(self.shared.node.config.durable_checkpoint_bytes);
+        self.durable_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Makes everything durable that was applied before the call, and returns its position.
+    pub(crate) async fn make_durable(&self, group: &Group) -> Result<Option<Position>, Stopped> {
+        let _guard = self.one_at_a_time.lock().await;
+        group.checkpoint().await
+    }
+
+    /// Writes the changes so far, and returns a view of the rows. Must not be cancelled.
+    pub(crate) async fn write_and_view(
+        self: &Arc<Self>,
+        group: &Group,
+    ) -> Result<Box<dyn RowsView>, ReadError> {
+        let _guard = self.one_at_a_time.lock().await;
+        let written = write(self, group).await;
+        written.map_err(|_| ReadError::Unavailable("the partition has stopped"))??;
+        let rows = self.shared.core.lock().tables.rows().clone();
+        Ok(rows.view()?)
+    }
+
+    /// Asks for one checkpoint after the other until `is_done` accepts the tables.
+    pub(crate) async fn write_until(&self, is_done: impl Fn(&PartitionTables) -> bool) {
+        loop {
+            // Created before the check, so that the end of a checkpoint is not missed.
+            let written = self.written.notified();
+            if is_done(&self.shared.core.lock().tables) {
+                return;
+            }
+            self.wanted.notify_one();
+            written.await;
+        }
+    }
+}
 
 /// Changes up to one log entry that are to be written to storage.
 pub(crate) struct Frozen {
@@ -39,7 +117,7 @@ pub(crate) struct Frozen {
     /// The [`Core::generation`] of the tables.
     generation: u64,
     /// Index of the entry.
-    pub(crate) index: Option<u64>,
+    index: Option<u64>,
     /// Bytes of log whose changes are durable in storage once these are.
     covered: u64,
 }
@@ -61,15 +139,17 @@ impl Frozen {
     }
 
     /// Writes the changes in one atomic batch. The log must have stored the entry durably. Blocks.
-    pub(crate) fn write(mut self, shared: &Shared) -> Result<(), TableFault> {
-        let written = self.write_rows(shared);
+    pub(crate) fn write(mut self, checkpoints: &Checkpoints) -> Result<(), TableFault> {
+        let shared = &checkpoints.shared;
+        let written = self.write_rows(checkpoints);
         self.unless_replaced(shared, written)
     }
 
     /// Writes the changes, and flushes them so that they survive a crash. Blocks.
-    pub(crate) fn write_durably(mut self, shared: &Shared) -> Result<(), TableFault> {
+    pub(crate) fn write_durably(mut self, checkpoints: &Checkpoints) -> Result<(), TableFault> {
+        let shared = &checkpoints.shared;
         let written = self
-            .write_rows(shared)
+            .write_rows(checkpoints)
             .and_then(|()| self.durability.flush().map(|_| ()));
         self.unless_replaced(shared, written)?;
         let mut core = shared.core.lock();
@@ -79,7 +159,8 @@ impl Frozen {
         Ok(())
     }
 
-    fn write_rows(&mut self, shared: &Shared) -> Result<(), TableFault> {
+    fn write_rows(&mut self, checkpoints: &Checkpoints) -> Result<(), TableFault> {
+        let shared = &checkpoints.shared;
         let Some(checkpoint) = self.checkpoint.take() else {
             return Ok(());
         };
@@ -114,7 +195,7 @@ impl Frozen {
             (replaced, followed)
         };
         shared.wake(notifications);
-        shared.written.notify_waiters();
+        checkpoints.written.notify_waiters();
         // Dropped without the lock, because there is much memory to free.
         drop(replaced);
         followed
@@ -146,13 +227,19 @@ fn log_build(shared: &Shared, before: Option<bool>, after: Option<bool>) {
 
 /// Sets the inputs of the index of waiting work. Returns whether it needs a checkpoint for its upkeep.
 fn prepare_index(shared: &Shared, core: &mut Core) -> bool {
-    let now = shared.clock.now();
-    core.tables.prepare_index(now, shared.task_queues.known())
+    let now = shared.node.clock.now();
+    core.tables
+        .prepare_index(now, shared.node.task_queues.known())
 }
 
 /// Writes checkpoints until `end` is true.
-pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Receiver<bool>) {
-    let interval = match shared.config.checkpoint_interval {
+pub(crate) async fn run(
+    checkpoints: Arc<Checkpoints>,
+    group: Group,
+    mut end: watch::Receiver<bool>,
+) {
+    let shared = &checkpoints.shared;
+    let interval = match shared.node.config.checkpoint_interval {
         Duration::ZERO => WRITE_THROUGH_LOOK,
         interval => interval,
     };
@@ -161,34 +248,34 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Recei
         tokio::select! {
             biased;
             _ = end.wait_for(|end| *end) => return,
-            () = shared.checkpoint_wanted.notified() => {}
+            () = checkpoints.wanted.notified() => {}
             () = tokio::time::sleep(pause) => {}
         }
-        let guard = shared.checkpointing.lock().await;
+        let guard = checkpoints.one_at_a_time.lock().await;
         let began = Instant::now();
         let (is_needed, not_durable) = {
             let mut core = shared.core.lock();
             (
-                prepare_index(&shared, &mut core) || core.bytes_since_written > 0,
+                prepare_index(shared, &mut core) || core.bytes_since_written > 0,
                 core.bytes_since_durable,
             )
         };
-        if not_durable >= shared.durable_checkpoint_bytes.load(Ordering::Relaxed) {
+        if not_durable >= checkpoints.durable_bytes.load(Ordering::Relaxed) {
             if group.checkpoint().await.is_err() {
                 return;
             }
         } else if is_needed {
-            match write(&shared, &group).await {
+            match write(&checkpoints, &group).await {
                 Ok(Ok(())) => {}
                 Ok(Err(fault)) => {
-                    (shared.on_fault)(shared.id, fault);
+                    shared.report(fault);
                     return;
                 }
                 Err(Stopped) => return,
             }
         }
         drop(guard);
-        pause = if is_needed && prepare_index(&shared, &mut shared.core.lock()) {
+        pause = if is_needed && prepare_index(shared, &mut shared.core.lock()) {
             began.elapsed().max(UPKEEP_PAUSE_MIN).min(interval)
         } else {
             interval
@@ -196,17 +283,19 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group, mut end: watch::Recei
     }
 }
 
-/// Writes the changes so far. The caller must hold [`Shared::checkpointing`].
-pub(crate) async fn write(
-    shared: &Arc<Shared>,
+/// Writes the changes so far. The caller must hold [`Checkpoints::one_at_a_time`].
+async fn write(
+    checkpoints: &Arc<Checkpoints>,
     group: &Group,
 ) -> Result<Result<(), TableFault>, Stopped> {
-    let frozen = relief::freeze(shared).await;
+    let frozen = relief::freeze(checkpoints).await;
     if let Some(index) = frozen.index {
         group.flush_log(index).await?;
     }
-    let job = shared.clone();
-    let written = shared
+    let job = checkpoints.clone();
+    let written = checkpoints
+        .shared
+        .node
         .config
         .checkpoint_thread
         .run(move || frozen.write(&job));

@@ -1,7 +1,6 @@
 //! Holds the work items that the deployed code cannot run, in the task hubs that are set to do so. All task hubs hold the signals
 //! that cannot be applied.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use longhaul_dispatch::{HeldItems, LeaseId, NextMismatch};
@@ -9,44 +8,11 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::batch::BatchContext;
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_types::{HubId, Timestamp};
-use parking_lot::RwLock;
 
 use crate::errors::{ProposeError, ReadError};
+use crate::hold_policy::HoldPolicy;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
-
-/// The task hubs that hold work on a code mismatch.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HoldPolicy {
-    /// Whether task hubs without a setting of their own do.
-    pub by_default: bool,
-    /// The settings of the others.
-    pub own: BTreeMap<HubId, bool>,
-}
-
-/// The names of the entities that have held work in any partition, each with the time when this node learned that.
-pub(crate) type HeldEntities = BTreeMap<(HubId, Arc<str>), Timestamp>;
-
-/// A node's knowledge about holds, which its partitions share.
-#[derive(Debug, Default)]
-pub(crate) struct CodeMismatches {
-    policy: RwLock<HoldPolicy>,
-    pub(crate) held_entities: RwLock<HeldEntities>,
-}
-
-impl HoldPolicy {
-    /// Returns whether a task hub holds work.
-    #[must_use]
-    pub fn holds(&self, hub: HubId) -> bool {
-        self.own.get(&hub).copied().unwrap_or(self.by_default)
-    }
-
-    /// Returns whether any task hub may.
-    #[must_use]
-    pub fn holds_any(&self) -> bool {
-        self.by_default || self.own.values().any(|it| *it)
-    }
-}
 
 impl Partitions {
     /// Sets which task hubs hold work on a code mismatch. The held items of the others are delivered again.
@@ -106,7 +72,7 @@ impl Partition {
     /// Returns whether a task hub holds work on a code mismatch.
     #[must_use]
     pub fn holds_mismatches(&self, hub: HubId) -> bool {
-        self.shared.code_mismatches.policy.read().holds(hub)
+        self.shared.node.code_mismatches.policy.read().holds(hub)
     }
 
     /// Holds a leased batch instead of failing it with these encoded `TaskFailureDetails`, if that would drop a signal. Returns

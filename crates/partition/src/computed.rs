@@ -97,7 +97,7 @@ impl Partition {
         answering: &Answering,
         turn: ComputedTurn,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let randomness = self.shared.randomness.clone();
+        let randomness = self.shared.node.randomness.clone();
         let answer = answering.number();
         let input_bytes_max = answering.input_bytes_max;
         let compute = |context: &TurnContext, now: Now| {
@@ -176,7 +176,7 @@ impl Partition {
             return Ok(ComputedOutcome::Committed { call });
         }
         let at = self.shared.now().real();
-        let randomness = self.shared.randomness.clone();
+        let randomness = self.shared.node.randomness.clone();
         let batch = ComputedBatch {
             answer: answering.number(),
             ..batch

@@ -1,41 +1,22 @@
-//! State that the tasks of one partition share.
+//! The state of a replica: its tables, its time, and the state of its leader. Background jobs keep theirs in their own modules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use longhaul_dispatch::{
-    Claimable, Dispatcher, LeaderTerm, ReadyCounts, Reminder, Tokens, WeakWorkerStreams,
-};
-use longhaul_engine::{Command, FeatureLevel, Now, Reply, TableFault, Tables};
-use longhaul_replication::Leadership;
-use longhaul_storage::{PartitionTables, Rows, Store};
-use longhaul_types::{HashRange, NodeId, PartitionId};
+use longhaul_dispatch::{Claimable, DispatchStats, Dispatcher, LeaderTerm, ReadyCounts, report};
+use longhaul_engine::{Now, TableFault, Tables};
+use longhaul_storage::{PartitionTables, Rows};
+use longhaul_types::{HashRange, HubId, PartitionId, PartitionMap, Timestamp};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, oneshot, watch};
 
-use crate::backup::OutboxPause;
-use crate::calls::Calls;
-use crate::clock::{Clock, Randomness, fresh_number};
-use crate::code_mismatches::CodeMismatches;
-use crate::config::Config;
-use crate::errors::ProposeError;
+use crate::clock::fresh_number;
+use crate::command_queue::Caller;
 use crate::leader::{EarlierLeases, Leader, Notifications, WaitingLimits};
-use crate::memory::Budget;
-use crate::outbox::OutboxTransport;
-use crate::proposer::Queue;
+use crate::node_context::NodeContext;
 use crate::rate::Rate;
-use crate::retention;
-use crate::split::{KnownMap, Splitting};
-use crate::task_queues::TaskQueues;
 use crate::time::{PartitionTime, Reading};
-use crate::time_skipping::TimeSkipping;
-
-/// Sends the reply to the caller of a command.
-pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
-
-/// Called with errors of a partition's storage. The node stops then.
-pub(crate) type OnFault = Arc<dyn Fn(PartitionId, TableFault) + Send + Sync>;
+use crate::wakers::Wakers;
 
 pub(crate) struct Core {
     pub(crate) tables: PartitionTables,
@@ -46,7 +27,7 @@ pub(crate) struct Core {
     /// Callers of the batches that are being committed, by batch number.
     pub(crate) calls: BTreeMap<u64, Vec<Option<Caller>>>,
     /// Bytes of log applied since storage was last flushed. At the start this is the size of the log beyond
-    /// [`Config::durable_checkpoint_bytes`]. Otherwise a node that often crashes would never purge its log.
+    /// [`crate::Config::durable_checkpoint_bytes`]. Otherwise a node that often crashes would never purge its log.
     pub(crate) bytes_since_durable: u64,
     /// Bytes of log applied since the last checkpoint was frozen.
     pub(crate) bytes_since_written: u64,
@@ -60,81 +41,74 @@ impl Core {
     }
 }
 
+/// The state that the tasks of one replica share.
 pub(crate) struct Shared {
     pub(crate) id: PartitionId,
-    pub(crate) node: NodeId,
-    /// The partitions of the cluster, as far as this node knows them.
-    pub(crate) map: KnownMap,
+    pub(crate) node: Arc<NodeContext>,
+    pub(crate) core: Mutex<Core>,
     /// The hashes that the tables own, as of the last applied entry.
     pub(crate) range: RwLock<HashRange>,
-    /// The store of the tables. Without one, snapshots and splits are rejected.
-    pub(crate) store: Option<Arc<dyn Store>>,
-    pub(crate) splitting: Splitting,
-    /// Notified when the leader's state was replaced within its term.
-    pub(crate) replaced_leader: Notify,
-    pub(crate) commands: Rate,
-    pub(crate) retention: Mutex<retention::Progress>,
-    pub(crate) config: Config,
-    /// The level that all nodes support, which is at least the baseline. The leader raises the partition to it with its next entry.
-    pub(crate) allowed_level: Arc<Mutex<FeatureLevel>>,
-    pub(crate) clock: Arc<dyn Clock>,
-    pub(crate) time: Mutex<PartitionTime>,
-    /// See [`Config::skips_time`].
-    pub(crate) time_skipping: Option<Arc<TimeSkipping>>,
-    pub(crate) randomness: Arc<dyn Randomness>,
-    pub(crate) tokens: Tokens,
-    /// Delivers messages to other partitions.
-    pub(crate) outbox_transport: Arc<dyn OutboxTransport>,
-    /// Distinguishes the batches of this process from those of other nodes and of earlier processes.
-    pub(crate) proposer: u64,
-    pub(crate) core: Mutex<Core>,
-    pub(crate) queue: Queue,
-    /// See [`crate::Memory::waiting`].
-    pub(crate) waiting_memory: Budget,
-    /// This replica's part of it, in bytes.
-    pub(crate) waiting_bytes_max: AtomicUsize,
-    /// Wakes the job that reads waiting work.
-    pub(crate) reading_wanted: Notify,
-    /// Weak, because streams refer to partitions.
-    pub(crate) worker_streams: WeakWorkerStreams,
     pub(crate) ready: ReadyCounts,
-    /// Wakes further streams for items that stay queued.
-    pub(crate) reminder: Reminder,
-    /// Counts the answers to early turns that are dropped.
-    pub(crate) early_turns_dropped: metrics::Counter,
+    /// Counts the applied commands.
+    pub(crate) command_rate: Rate,
+    time: Mutex<PartitionTime>,
+    /// This replica's part of [`crate::Memory::waiting`], in bytes.
+    waiting_bytes_max: AtomicUsize,
     /// Statistics of ended leaderships that have not been collected yet.
-    pub(crate) uncollected: Mutex<Option<longhaul_dispatch::DispatchStats>>,
-    /// Wakes the job that finds the instances that need attention.
-    pub(crate) survey_wanted: Notify,
-    pub(crate) timers_changed: Notify,
-    pub(crate) outbox_changed: Notify,
-    pub(crate) task_queues: TaskQueues,
-    pub(crate) code_mismatches: Arc<CodeMismatches>,
-    /// Wakes the job for task queues.
-    pub(crate) task_queues_changed: Notify,
-    /// See [`Config::unwritten_bytes_max`].
-    pub(crate) unwritten_bytes_max: AtomicU64,
-    /// At least [`Config::durable_checkpoint_bytes`].
-    pub(crate) durable_checkpoint_bytes: AtomicU64,
-    /// The current leader, as far as the tasks of this replica have followed. Closed when they have ended.
-    pub(crate) leadership: watch::Receiver<Leadership>,
-    pub(crate) on_fault: OnFault,
-    /// Held while a checkpoint is made.
-    pub(crate) checkpointing: tokio::sync::Mutex<()>,
-    /// Makes the next checkpoint begin at once.
-    pub(crate) checkpoint_wanted: Notify,
-    /// Notified when changed records have been written to storage.
-    pub(crate) written: Notify,
-    /// Pauses the outbox during backups.
-    pub(crate) outbox_pause: OutboxPause,
-    /// Calls of clients that their gRPC libraries may repeat.
-    pub(crate) calls: Calls,
+    uncollected: Mutex<Option<DispatchStats>>,
+    wakers: Wakers,
 }
 
 impl Shared {
+    /// Creates the state of a replica whose log has `log_bytes` bytes.
+    pub(crate) fn new(
+        id: PartitionId,
+        node: Arc<NodeContext>,
+        mut tables: PartitionTables,
+        log_bytes: u64,
+        wakers: Wakers,
+    ) -> Self {
+        let (config, clock) = (&node.config, &node.clock);
+        tables.limit_index_upkeep(config.index_slice_rows);
+        let waiting_bytes_max =
+            config.node_waiting_bytes_max / tables.partition().map.all().count();
+        let stored = tables.partition().clock;
+        clock.recall(stored);
+        Self {
+            id,
+            range: RwLock::new(tables.partition().range()),
+            ready: ReadyCounts::default(),
+            command_rate: Rate::default(),
+            time: Mutex::new(PartitionTime::new(stored, clock.elapsed())),
+            core: Mutex::new(Core {
+                tables,
+                generation: 0,
+                leader: None,
+                calls: BTreeMap::new(),
+                bytes_since_durable: log_bytes.saturating_sub(config.durable_checkpoint_bytes),
+                bytes_since_written: 0,
+            }),
+            waiting_bytes_max: waiting_bytes_max.into(),
+            uncollected: Mutex::default(),
+            wakers,
+            node,
+        }
+    }
+
+    /// Reports an error of the storage. The node stops then.
+    pub(crate) fn report(&self, fault: TableFault) {
+        (self.node.on_fault)(self.id, fault.to_string());
+    }
+
+    /// Returns whether this replica still has to apply the last split of `map`.
+    pub(crate) fn is_before(&self, map: &PartitionMap) -> bool {
+        map.range(self.id)
+            .is_some_and(|after| self.range.read().bits() < after.bits())
+    }
+
     /// Returns whether a new leader has to ask for the leases of earlier ones.
     pub(crate) fn earlier_leases(&self) -> EarlierLeases {
-        let worker_streams = self.worker_streams.upgrade();
+        let worker_streams = self.node.worker_streams.upgrade();
         if worker_streams.is_some_and(|it| it.may_hold_leases()) {
             EarlierLeases::Possible
         } else {
@@ -152,13 +126,13 @@ impl Shared {
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
         let state = core.tables.partition();
-        let worker_streams = self.worker_streams.upgrade();
+        let worker_streams = self.node.worker_streams.upgrade();
         let backlogs = worker_streams
             .map(|it| it.backlogs().clone())
             .unwrap_or_default();
         let now = self.now();
         let leader_term = LeaderTerm {
-            number: fresh_number(&*self.randomness),
+            number: fresh_number(&*self.node.randomness),
             began_at: now.at,
             inherited_clock: state.clock,
             partition: self.id,
@@ -167,27 +141,37 @@ impl Shared {
             led: backlogs.lead(state.range()),
             ready: self.ready.clone(),
         };
-        let dispatcher =
-            Dispatcher::new(leader_term, self.tokens.clone(), self.config.redelivery());
+        let dispatcher = Dispatcher::new(
+            leader_term,
+            self.node.tokens.clone(),
+            self.node.config.redelivery(),
+        );
         let leader = Leader::new(
             term,
             dispatcher,
-            (&self.waiting_memory, self.waiting_limits()),
+            (&self.node.waiting_memory, self.waiting_limits()),
             &mut core.tables,
             earlier,
             now,
             notifications,
         )?;
         let leader = core.leader.insert(leader);
-        leader.define(self.task_queues.all(), notifications);
-        let page = self.config.rebuild_page;
+        leader.define(self.node.task_queues.all(), notifications);
+        let page = self.node.config.rebuild_page;
         leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
         notifications.reading = true;
         leader.end_access(&mut core.tables, || self.now(), notifications)
     }
 
+    pub(crate) fn limit_waiting_work(&self, bytes_max: usize) {
+        self.waiting_bytes_max.store(bytes_max, Ordering::Relaxed);
+    }
+
     pub(crate) fn waiting_limits(&self) -> WaitingLimits {
-        WaitingLimits::new(self.waiting_bytes_max.load(Ordering::Relaxed), &self.config)
+        WaitingLimits::new(
+            self.waiting_bytes_max.load(Ordering::Relaxed),
+            &self.node.config,
+        )
     }
 
     /// Uses other rows from now on. Returns the earlier tables, which should be dropped without the lock.
@@ -208,9 +192,20 @@ impl Shared {
         let leases = leader.dispatcher.release_all();
         let stats = leader.dispatcher.take_last_stats();
         self.uncollected.lock().get_or_insert_default().merge(stats);
-        if let Some(worker_streams) = self.worker_streams.upgrade() {
+        if let Some(worker_streams) = self.node.worker_streams.upgrade() {
             worker_streams.leases().add(leases);
         }
+    }
+
+    /// Returns the statistics since the last call; `None` if this replica has not led since then.
+    pub(crate) fn take_stats(&self) -> Option<DispatchStats> {
+        let mut stats = self.uncollected.lock().take();
+        let current =
+            self.with_leader(|leader, _, _| Ok(report::take_stats(&mut leader.dispatcher)));
+        if let Some(current) = current {
+            stats.get_or_insert_default().merge(current);
+        }
+        stats
     }
 
     /// Replaces the state of the leader, if this replica leads. This is like a change of leaders, but without a moment in which
@@ -226,52 +221,47 @@ impl Shared {
         };
         let term = leader.term;
         self.end_leadership(leader);
-        self.replaced_leader.notify_one();
+        self.wakers.leader_replaced();
         // Only now, because the leases that have just been released count.
         self.begin_leadership(core, term, earlier(self), notifications)
     }
 
     /// Returns the partition's time, and how far it is ahead of the real time.
     pub(crate) fn now(&self) -> Now {
-        let reading = Reading::of(&*self.clock);
+        let reading = Reading::of(&*self.node.clock);
         self.time.lock().now(reading)
+    }
+
+    /// Returns the time at which a worker's decisions take effect. The skipped time counts as being ahead, so that the engine
+    /// converts the due times of scheduled signals back to the real time.
+    pub(crate) fn now_in_hub(&self, hub: HubId) -> Now {
+        let (now, skipped) = (self.now(), self.node.skipped(hub));
+        match skipped.is_zero() {
+            true => now,
+            false => Now {
+                at: now.at + skipped,
+                ahead: now.ahead + skipped,
+            },
+        }
+    }
+
+    /// Records the partition's time, from which this replica continues if it becomes the leader.
+    pub(crate) fn follow_time(&self, at: Timestamp) {
+        let elapsed = self.node.clock.elapsed();
+        self.time.lock().follow(at, elapsed);
     }
 
     /// Wakes the streams and tasks for which there is something to do. Must be called without the partition's lock.
     pub(crate) fn wake(&self, notifications: Notifications) {
-        if !notifications.work.is_empty()
-            && let Some(worker_streams) = self.worker_streams.upgrade()
-        {
-            for items in notifications.work.chunk_by(PartialEq::eq) {
-                let (hub, kind, class) = &items[0];
-                if worker_streams.wake_for(*hub, *kind, class, items.len()) {
-                    self.reminder.arm();
-                }
-            }
-        }
-        for turn in notifications.turns {
-            // The queue rejects this command only if the partition is stopping. Then the next leader ends the turn.
-            let _ = self.queue.push(Command::CompleteTurn(Box::new(turn)), None);
-        }
-        if notifications.timers {
-            self.timers_changed.notify_one();
-        }
-        if notifications.outbox {
-            self.outbox_changed.notify_one();
-        }
-        if notifications.task_queues {
-            self.task_queues_changed.notify_one();
-        }
-        if notifications.reading {
-            self.reading_wanted.notify_one();
-        }
+        self.wakers.wake(notifications);
     }
 
     /// Wakes `factor` streams for each queued item. Returns whether more may be waiting.
     pub(crate) fn wake_more(&self, factor: usize) -> bool {
         let claimable =
             self.with_leader(|leader, _, _| Ok(Claimable(&leader.dispatcher).classes()));
-        let (Some(claimable), Some(worker_streams)) = (claimable, self.worker_streams.upgrade())
+        let (Some(claimable), Some(worker_streams)) =
+            (claimable, self.node.worker_streams.upgrade())
         else {
             return false;
         };
@@ -314,7 +304,7 @@ impl Shared {
         match result {
             Ok(value) => Some(value),
             Err(fault) => {
-                (self.on_fault)(self.id, fault);
+                self.report(fault);
                 None
             }
         }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use longhaul_engine::command::PurgeTarget;
-use longhaul_engine::query::{EndedFilter, TimePosition};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_replication::{ForcedCheckpoint, MachineFault};
 use longhaul_types::HubId;
@@ -15,10 +14,9 @@ use longhaul_types::HubId;
 use crate::core::Shared;
 use crate::errors::ProposeError;
 use crate::partition::Partition;
-use crate::retention::{IsSelected, Keeper};
 
 /// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
-const BATCH_MAX: usize = 256;
+pub(crate) const BATCH_MAX: usize = 256;
 
 impl Partition {
     /// Proposes a command like [`Partition::propose`]. If it purges more than one command should, the first targets are purged in
@@ -31,8 +29,9 @@ impl Partition {
         while let Some(targets) = purge_targets(&mut command).filter(|it| it.len() > 1) {
             let keys = Vec::from_iter(targets.iter().map(|it| it.key.clone()));
             let reads_payloads = self.purge_reads_payloads(keys[0].hub);
-            let len =
-                self.read_local_snapshot(move |it| it.deletion_batch_len(keys, reads_payloads));
+            let len = self
+                .diagnostics()
+                .read_local_snapshot(move |it| it.deletion_batch_len(keys, reads_payloads));
             let len = len.await?;
             if len == targets.len() {
                 break;
@@ -54,56 +53,8 @@ impl Partition {
         })
     }
 
-    fn purge_reads_payloads(&self, hub: HubId) -> bool {
+    pub(crate) fn purge_reads_payloads(&self, hub: HubId) -> bool {
         self.shared.core.lock().tables.purge_reads_payloads(hub)
-    }
-
-    /// Deletes the ended instances that match a filter, a few at a time, except those that `keeper` still needs. `is_selected` covers all
-    /// filters of the same pass. Returns how many were deleted.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: some instances may have been deleted.
-    pub(crate) async fn purge_ended(
-        &self,
-        filter: &EndedFilter,
-        keeper: &dyn Keeper,
-        is_selected: IsSelected<'_>,
-    ) -> Result<u64, ProposeError> {
-        let hub = filter.hub;
-        let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
-        let (mut deleted, mut cursor) = (0, None);
-        loop {
-            let reads_payloads = self.purge_reads_payloads(hub);
-            let (filter, after) = (filter.clone(), cursor.take());
-            let batch = self.read_snapshot(move |snapshot| {
-                let mut found = snapshot.ended(&filter, after.as_ref(), BATCH_MAX)?;
-                found.truncate(
-                    snapshot.deletion_batch_len(found.iter().map(key_of), reads_payloads)?,
-                );
-                Ok((snapshot.outlines(found.iter().map(key_of))?, found.pop()))
-            });
-            let (batch, Some(last)) = batch.await? else {
-                break;
-            };
-            cursor = Some(last);
-            let needed = keeper.needed(&batch, is_selected).await;
-            let unneeded = batch
-                .into_iter()
-                .zip(needed)
-                .filter(|(_, is_needed)| !is_needed);
-            let targets = Vec::from_iter(unneeded.map(|(view, _)| PurgeTarget {
-                key: view.key,
-                completed_at: view.completed_at,
-            }));
-            if targets.is_empty() {
-                continue;
-            }
-            match self.propose(Command::Purge { targets }).await? {
-                Reply::Purged { count, .. } => deleted += u64::from(count),
-                _ => break,
-            }
-        }
-        Ok(deleted)
     }
 
     /// Deletes all instances and entities of a task hub in this partition, a few at a time.
@@ -114,7 +65,7 @@ impl Partition {
         let mut cursor: Option<InstanceKey> = None;
         loop {
             let after = cursor.take();
-            let batch = self.read_snapshot(move |snapshot| {
+            let batch = self.diagnostics().read_snapshot(move |snapshot| {
                 let mut keys = snapshot.keys(hub, after.as_ref(), BATCH_MAX)?;
                 if keys.is_empty() && after.is_some() {
                     // Messages in transit may have created records behind the cursor.
@@ -154,7 +105,11 @@ pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<For
     let prefetch = shared.core.lock().tables.prefetch(removed, purged)?;
     let shared = shared.clone();
     let load = async move {
-        let read = shared.config.checkpoint_thread.run(move || prefetch.read());
+        let read = shared
+            .node
+            .config
+            .checkpoint_thread
+            .run(move || prefetch.read());
         let read = read.await.map_err(MachineFault::new)?;
         let prefetched = read.map_err(MachineFault::new)?;
         shared.core.lock().tables.load(prefetched);

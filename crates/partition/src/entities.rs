@@ -61,7 +61,7 @@ impl Partition {
             return self.give_back(lease, AbandonDelay::Backoff);
         }
         let at = self.shared.now().real();
-        let randomness = self.shared.randomness.clone();
+        let randomness = self.shared.node.randomness.clone();
         let verdict = decide(&lease.context, answer, at, &mut || {
             fresh_execution(&*randomness)
         });
@@ -141,7 +141,7 @@ impl Partition {
 
     /// Counts a failure of the entity's batch. Returns whether there were too many in a row, now or before it was held.
     fn is_hopeless(&self, key: &InstanceKey) -> bool {
-        let failures_max = self.shared.config.batch_failures_max;
+        let failures_max = self.shared.node.config.batch_failures_max;
         let is_hopeless = self
             .shared
             .with_dispatcher(|it| it.has_held_signal(key) || it.batch_failed(key) >= failures_max);

@@ -53,7 +53,7 @@ impl HostedPartition for Partition {
     ) -> Served {
         let hub = stream.spec.hub;
         let has_worker = |class: &Class, needed| {
-            let worker_streams = self.shared.worker_streams.upgrade();
+            let worker_streams = self.shared.node.worker_streams.upgrade();
             worker_streams.is_some_and(|it| it.has_worker(hub, kind, class, needed))
         };
         let mut request = ClaimRequest {
@@ -64,13 +64,13 @@ impl HostedPartition for Partition {
             hub_time: None,
             has_worker: &has_worker,
         };
-        let mut nonce = || fresh_number(&*self.shared.randomness);
+        let mut nonce = || fresh_number(&*self.shared.node.randomness);
         let claimed = self.shared.with_leader(|leader, tables, _| {
             if tables.partition().seal != Seal::Open || leader.is_superseded() {
                 return Ok(Served::default());
             }
             leader.count_memory();
-            request.hub_time = self.shared.hub_time(hub);
+            request.hub_time = self.shared.node.hub_time(hub);
             leader.dispatcher.claim(tables, &request, &mut nonce, out)
         });
         claimed.unwrap_or_default()

@@ -1,19 +1,23 @@
 //! Background tasks of a replica. Most of them have work only while the replica leads.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use longhaul_dispatch::HostedPartition as _;
+use longhaul_dispatch::{HostedPartition as _, Reminder};
 use longhaul_replication::Leadership;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use crate::checkpoint;
+use crate::command_queue::CommandQueue;
+use crate::core::Shared;
 use crate::leader::Notifications;
-use crate::outbox;
+use crate::outbox::{OutboxJob, OutboxTransport};
 use crate::partition::{OVERDUE_INTERVAL, Partition};
+use crate::wakers::Signals;
 use crate::{attention, built_in, preparation, proposer, split, task_queues};
 
 /// Maximum number of durable timers in one command.
@@ -54,23 +58,58 @@ pub(crate) enum LastCheckpoint {
 
 impl Jobs {
     /// Starts the tasks of a replica. They update `leadership` after they have followed a change of leaders.
-    pub(crate) fn spawn(partition: &Partition, leadership: watch::Sender<Leadership>) -> Self {
-        let Partition { shared, group } = partition.clone();
+    pub(crate) fn spawn(
+        partition: &Partition,
+        leadership: watch::Sender<Leadership>,
+        signals: Signals,
+        proposer: u64,
+        outbox_transport: Arc<dyn OutboxTransport>,
+    ) -> Self {
+        let Partition { shared, handles } = partition;
+        let outbox = OutboxJob {
+            shared: shared.clone(),
+            queue: handles.queue.clone(),
+            transport: outbox_transport,
+            pause: handles.outbox_pause.clone(),
+            changed: signals.outbox,
+        };
+        let (checkpoints, group) = (&handles.checkpoints, &handles.group);
         let (end_checkpoints, checkpoints_end) = watch::channel(false);
         let others = vec![
-            tokio::spawn(follow_leadership(partition.clone(), leadership)),
-            tokio::spawn(read_waiting_work(partition.clone())),
-            tokio::spawn(run_timers(partition.clone())),
+            tokio::spawn(follow_leadership(
+                partition.clone(),
+                leadership,
+                signals.replaced_leader,
+            )),
+            tokio::spawn(read_waiting_work(shared.clone(), signals.reading)),
+            tokio::spawn(run_timers(
+                shared.clone(),
+                handles.queue.clone(),
+                signals.timers,
+            )),
             tokio::spawn(check_leases(partition.clone())),
-            tokio::spawn(remind_streams(partition.clone())),
-            tokio::spawn(attention::run(shared.clone())),
-            tokio::spawn(outbox::run(shared.clone())),
-            tokio::spawn(task_queues::job::run(partition.clone())),
-            tokio::spawn(split::prepare(shared.clone())),
+            tokio::spawn(remind_streams(shared.clone(), signals.reminder)),
+            tokio::spawn(attention::job::run(handles.diagnostics.clone())),
+            tokio::spawn(outbox.run()),
+            tokio::spawn(task_queues::job::run(
+                partition.clone(),
+                signals.task_queues,
+            )),
+            tokio::spawn(split::run(handles.splitter.clone())),
         ];
         Self {
-            proposer: tokio::spawn(proposer::run(shared.clone(), group.clone())),
-            checkpoints: tokio::spawn(checkpoint::run(shared, group, checkpoints_end)),
+            proposer: tokio::spawn(proposer::run(
+                proposer,
+                shared.clone(),
+                handles.queue.clone(),
+                checkpoints.clone(),
+                group.clone(),
+            )),
+            checkpoints: tokio::spawn(checkpoint::run(
+                checkpoints.clone(),
+                group.clone(),
+                checkpoints_end,
+            )),
             end_checkpoints,
             others,
         }
@@ -78,8 +117,8 @@ impl Jobs {
 
     /// Rejects new commands, waits for those in progress, and stops the replica.
     pub(crate) async fn stop(self, partition: &Partition, last: LastCheckpoint) {
-        let Partition { shared, group } = partition;
-        shared.queue.close();
+        let Partition { shared, handles } = partition;
+        handles.queue.close();
         let mut proposer = self.proposer;
         let proposed = tokio::time::timeout(LAST_COMMANDS_TIMEOUT, &mut proposer).await;
         for job in &self.others {
@@ -97,7 +136,7 @@ impl Jobs {
                 "could not write the last checkpoint; the next start applies more of the log"
             );
         }
-        group.stop().await;
+        handles.group.stop().await;
         if proposed.is_err() {
             // After the group has stopped, every proposal has an outcome.
             drop(proposer.await);
@@ -110,19 +149,23 @@ impl Jobs {
             partition.shared.end_leadership(leader);
         }
         drop(calls);
-        split::give_up(shared).await;
+        split::give_up(&handles.splitter).await;
     }
 }
 
 /// Wakes further streams for items that those woken first have not taken.
-async fn remind_streams(Partition { shared, .. }: Partition) {
-    shared.reminder.run(|factor| shared.wake_more(factor)).await;
+async fn remind_streams(shared: Arc<Shared>, reminder: Arc<Reminder>) {
+    reminder.run(|factor| shared.wake_more(factor)).await;
 }
 
 /// Builds the leader's state when leadership begins and the partition is prepared, and drops it when leadership ends.
-async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>) {
+async fn follow_leadership(
+    partition: Partition,
+    tell: watch::Sender<Leadership>,
+    replaced: Arc<Notify>,
+) {
     let shared = &partition.shared;
-    let mut leadership = partition.group.leadership();
+    let mut leadership = partition.group().leadership();
     // Ends when the leases of earlier leaders are known.
     let mut taking_over: BoxFuture<'_, ()> = pending().boxed();
     loop {
@@ -145,14 +188,20 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
                 let earlier = shared.earlier_leases();
                 shared.begin_leadership(&mut core, now.term, earlier, &mut notifications)
             } else {
-                preparing = preparation::run(&partition, now.term).boxed();
+                preparing = preparation::run(
+                    shared,
+                    partition.group(),
+                    &partition.handles.checkpoints,
+                    now.term,
+                )
+                .boxed();
                 // Callers wait as they do during an election.
                 (now.leader, now.is_leader) = (None, false);
                 Ok(())
             }
         };
         if let Err(fault) = outcome {
-            (shared.on_fault)(shared.id, fault);
+            shared.report(fault);
             return;
         }
         shared.wake(notifications);
@@ -163,7 +212,7 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
         loop {
             tokio::select! {
                 biased;
-                () = shared.replaced_leader.notified() => taking_over = partition.offer_withheld().boxed(),
+                () = replaced.notified() => taking_over = partition.offer_withheld().boxed(),
                 changed = leadership.changed() => match changed {
                     Ok(()) => break,
                     Err(_) => return,
@@ -176,29 +225,26 @@ async fn follow_leadership(partition: Partition, tell: watch::Sender<Leadership>
 }
 
 /// Reads the work from before a leadership, and the rows of the index that commands and claims have left to read.
-async fn read_waiting_work(Partition { shared, .. }: Partition) {
+async fn read_waiting_work(shared: Arc<Shared>, wanted: Arc<Notify>) {
     loop {
-        shared.reading_wanted.notified().await;
+        wanted.notified().await;
         loop {
             tokio::time::sleep(PAGE_PAUSE).await;
-            let step = (shared.config.rebuild_page, shared.now());
+            let step = (shared.node.config.rebuild_page, shared.now());
             let next = shared.with_leader(|leader, tables, notifications| {
                 leader.read_on(tables, step, notifications)
             });
             match next.flatten() {
                 None => break,
                 Some(Duration::ZERO) => {}
-                Some(pause) => {
-                    drop(tokio::time::timeout(pause, shared.reading_wanted.notified()).await)
-                }
+                Some(pause) => drop(tokio::time::timeout(pause, wanted.notified()).await),
             }
         }
     }
 }
 
 /// Fires timers and ends delays when they are due, never before.
-async fn run_timers(partition: Partition) {
-    let shared = &partition.shared;
+async fn run_timers(shared: Arc<Shared>, queue: Arc<CommandQueue>, changed: Arc<Notify>) {
     loop {
         let now = shared.now();
         let due = shared.with_leader(|leader, tables, notifications| {
@@ -210,7 +256,7 @@ async fn run_timers(partition: Partition) {
         let batches = std::mem::take(&mut due.batches);
         let mut commands = due.commands();
         for batch in batches {
-            commands.push(built_in::run(shared, &batch));
+            commands.push(built_in::run(&shared, &batch));
             // Catching up after a long outage takes a while.
             tokio::task::consume_budget().await;
         }
@@ -218,12 +264,12 @@ async fn run_timers(partition: Partition) {
             let sleep = idle.map_or(SLEEP_MAX, |idle| idle.min(SLEEP_MAX));
             tokio::select! {
                 () = tokio::time::sleep(sleep) => {}
-                () = shared.timers_changed.notified() => {}
+                () = changed.notified() => {}
             }
             continue;
         }
         let (commands, alarms): (Vec<_>, Vec<_>) = commands.into_iter().unzip();
-        let outcomes = join_all(commands.into_iter().map(|it| partition.submit(it))).await;
+        let outcomes = join_all(commands.into_iter().map(|it| queue.submit(it))).await;
         let (mut fired, mut failed) = (Vec::new(), Vec::new());
         for (outcome, alarms) in outcomes.into_iter().zip(alarms) {
             match outcome {
@@ -260,7 +306,7 @@ async fn check_leases(partition: Partition) {
         tokio::time::sleep(OVERDUE_INTERVAL).await;
         partition.check_leases();
         if !partition.overdue_classes().is_empty()
-            && let Some(worker_streams) = partition.shared.worker_streams.upgrade()
+            && let Some(worker_streams) = partition.shared.node.worker_streams.upgrade()
         {
             worker_streams.request_idle_check();
         }
@@ -269,6 +315,6 @@ async fn check_leases(partition: Partition) {
             leader.count_memory();
             Ok(())
         });
-        partition.shared.commands.update(OVERDUE_INTERVAL);
+        partition.shared.command_rate.update(OVERDUE_INTERVAL);
     }
 }

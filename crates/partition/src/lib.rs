@@ -20,32 +20,34 @@ mod checkpoint;
 mod children;
 mod clock;
 mod code_mismatches;
+mod command_queue;
 mod completion_guard;
 mod computed;
 mod config;
 mod core;
 mod deletion;
+mod diagnostics;
 mod endings;
 mod entities;
 mod errors;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
+mod hold_policy;
 mod hosted_partition;
-mod inspection;
 mod jobs;
+mod known_map;
 mod leader;
 mod leases;
 mod machine;
 mod memory;
+mod node_context;
 mod outbox;
 pub mod paging;
 mod partition;
 mod partitions;
 mod preparation;
 mod proposer;
-mod queries;
 mod rate;
-mod relief;
 mod replica;
 mod retention;
 mod split;
@@ -59,26 +61,28 @@ mod timers;
 mod tokenless;
 mod transfer;
 mod waiters;
+mod wakers;
 
 pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
-pub use code_mismatches::HoldPolicy;
 pub use computed::{Answering, ComputedOutcome, Next};
 pub use config::Config;
 pub use deletion::purge_targets;
+pub use diagnostics::{
+    AWAITED_MAX, Awaited, Diagnostics, Inspection, NextOperation, PartitionQueueStats,
+    PartitionStats, Recorded,
+};
 pub use errors::{ProposeError, ReadError};
-pub use inspection::{AWAITED_MAX, Awaited, Inspection, NextOperation, Recorded};
+pub use hold_policy::HoldPolicy;
 pub use leases::{ActivityLease, BatchLease, TurnLease};
 pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances, Running};
 pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
-pub use partition::{ActivityResult, CommittedHistory, Partition, PartitionStats};
+pub use partition::{ActivityResult, CommittedHistory, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use retention::{IsSelected, Keeper};
-pub use task_queues::{
-    Definitions, LimiterStats, LimiterTransport, PartitionQueueStats, TaskQueues, limiter_hash,
-};
+pub use task_queues::{Definitions, LimiterStats, LimiterTransport, TaskQueues, limiter_hash};
 pub use time_skipping::{
     AdvanceError, ClockRequest, ClockStatus, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,
 };

@@ -3,7 +3,6 @@
 mod apply_digest;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -16,17 +15,24 @@ use longhaul_replication::{
     StagedState, Staging,
 };
 use longhaul_storage::records::decode_batch;
-use longhaul_types::{PartitionId, Timestamp};
+use longhaul_types::PartitionId;
 
-use crate::checkpoint::Frozen;
+use crate::checkpoint::{Checkpoints, Frozen, relief};
 use crate::core::{Core, Shared};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
-use crate::{deletion, relief, split, transfer};
+use crate::split::{self, Splitter};
+use crate::transfer::storage_position;
+use crate::{deletion, transfer};
 
 pub(crate) struct PartitionMachine {
     shared: Arc<Shared>,
     log: GroupLog,
+    /// Identifies the batches that this process has proposed.
+    proposer: u64,
+    checkpoints: Arc<Checkpoints>,
+    splitter: Arc<Splitter>,
+    staging: Arc<dyn Staging>,
     /// The next entry, if [`Machine::prefetch`] has decoded it.
     decoded: Option<Batch>,
     /// The part of the last entry that is still to be applied.
@@ -46,22 +52,27 @@ struct ApplyMetrics {
 
 impl PartitionMachine {
     /// Creates the state machine of the replica that has this log.
-    pub(crate) fn new(shared: Arc<Shared>, log: GroupLog) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        log: GroupLog,
+        proposer: u64,
+        checkpoints: Arc<Checkpoints>,
+        splitter: Arc<Splitter>,
+        staging: Arc<dyn Staging>,
+    ) -> Self {
         Self {
             metrics: ApplyMetrics::register(shared.id),
             shared,
             log,
+            proposer,
+            checkpoints,
+            splitter,
+            staging,
             decoded: None,
             rest: None,
             unwritten: 0,
             outcome: 0,
         }
-    }
-
-    /// Records the partition's time, from which this replica continues if it becomes the leader.
-    fn follow_time(&self, at: Timestamp) {
-        let elapsed = self.shared.clock.elapsed();
-        self.shared.time.lock().follow(at, elapsed);
     }
 
     /// Writes the changes of the entry at this position if the log has stored the entry, because rows must not be ahead
@@ -78,7 +89,7 @@ impl PartitionMachine {
             }
             Frozen::of(&self.shared, &mut core)
         };
-        frozen.write(&self.shared).map_err(MachineFault::new)
+        frozen.write(&self.checkpoints).map_err(MachineFault::new)
     }
 }
 
@@ -113,13 +124,14 @@ impl Machine for PartitionMachine {
     }
 
     fn relief(&mut self) -> Option<ForcedCheckpoint> {
-        let max = self.shared.unwritten_bytes_max.load(Ordering::Relaxed);
+        let max = self.checkpoints.unwritten_bytes_max();
         if self.unwritten <= max {
             return None;
         }
         // A checkpoint may have been written since the last entry.
         self.unwritten = self.shared.core.lock().unwritten_bytes();
-        (self.unwritten > max).then(|| relief::run(self.shared.clone(), self.log.clone()).boxed())
+        (self.unwritten > max)
+            .then(|| relief::run(self.checkpoints.clone(), self.log.clone()).boxed())
     }
 
     fn prefetch(&mut self, commands: &Bytes) -> Result<Option<ForcedCheckpoint>, MachineFault> {
@@ -135,15 +147,15 @@ impl Machine for PartitionMachine {
             None => decode_batch(commands).map_err(MachineFault::new)?,
         };
         if let [Command::Split { map, voters }] = &batch.commands[..]
-            && let Some(rest) = split::apply(&self.shared, &self.log, position, map, voters)?
+            && let Some(rest) = split::apply(&self.splitter, &self.log, position, map, voters)?
         {
             (self.rest, self.outcome) = (Some(rest), 0);
             return Ok(());
         }
         let count = batch.commands.len() as u64;
         self.shared
-            .commands
-            .add(count, self.shared.clock.now().since(batch.now.at));
+            .command_rate
+            .add(count, self.shared.node.clock.now().since(batch.now.at));
         let mut notifications = Notifications::default();
         let (mut answers, mut is_unsealed) = (Vec::new(), false);
         let mut digest = apply_digest::ApplyDigest::default();
@@ -157,7 +169,7 @@ impl Machine for PartitionMachine {
                 bytes_since_written,
                 ..
             } = &mut *core;
-            let mine = batch.proposer == self.shared.proposer;
+            let mine = batch.proposer == self.proposer;
             let mut callers = mine
                 .then(|| calls.remove(&batch.number))
                 .flatten()
@@ -173,7 +185,7 @@ impl Machine for PartitionMachine {
                 digest
                     .add(&target, &outcome, tables)
                     .map_err(MachineFault::new)?;
-                if let Some(skipping) = &self.shared.time_skipping {
+                if let Some(skipping) = &self.shared.node.time_skipping {
                     skipping.observe(&target, &outcome.effects);
                 }
                 if let Some(leader) = leader {
@@ -207,13 +219,13 @@ impl Machine for PartitionMachine {
                 leader.count_memory();
             }
             self.outcome = digest.finish(tables.partition());
-            self.follow_time(tables.partition().clock);
+            self.shared.follow_time(tables.partition().clock);
             tables.set_applied(storage_position(position));
             *bytes_since_durable += bytes;
             *bytes_since_written += bytes;
             self.unwritten = core.unwritten_bytes();
         }
-        if self.shared.config.checkpoint_interval.is_zero() {
+        if self.shared.node.config.checkpoint_interval.is_zero() {
             self.write_through(position)?;
         }
         self.metrics.entries.increment(1);
@@ -262,7 +274,7 @@ impl Machine for PartitionMachine {
     }
 
     fn checkpoint(&mut self) -> Result<Checkpoint, MachineFault> {
-        let shared = self.shared.clone();
+        let (shared, checkpoints) = (&self.shared, self.checkpoints.clone());
         let frozen = {
             let mut core = shared.core.lock();
             if core.tables.is_checkpointing() {
@@ -270,10 +282,12 @@ impl Machine for PartitionMachine {
                     "a checkpoint was requested while another one is being written",
                 ));
             }
-            Frozen::of(&shared, &mut core)
+            Frozen::of(shared, &mut core)
         };
         Ok(Box::new(move || {
-            frozen.write_durably(&shared).map_err(MachineFault::new)
+            frozen
+                .write_durably(&checkpoints)
+                .map_err(MachineFault::new)
         }))
     }
 
@@ -283,7 +297,7 @@ impl Machine for PartitionMachine {
     }
 
     fn staging(&self) -> Arc<dyn Staging> {
-        transfer::staging(self.shared.id, self.shared.store.clone())
+        self.staging.clone()
     }
 
     fn install(&mut self, applied: Applied, state: StagedState) -> Result<(), MachineFault> {
@@ -304,8 +318,8 @@ impl Machine for PartitionMachine {
                 .shared
                 .replace_tables(&mut core, rows)
                 .map_err(MachineFault::new)?;
-            self.follow_time(core.tables.partition().clock);
-            self.shared.map.follow(&core.tables.partition().map);
+            self.shared.follow_time(core.tables.partition().clock);
+            self.shared.node.map.follow(&core.tables.partition().map);
             core.bytes_since_durable = 0;
             replaced
         };
@@ -325,12 +339,5 @@ fn is_unsealing(command: &Command) -> bool {
     match command {
         Command::Once { command, .. } => is_unsealing(command),
         command => matches!(command, Command::Seal(Seal::Open)),
-    }
-}
-
-pub(crate) fn storage_position(position: Position) -> longhaul_storage::records::Position {
-    longhaul_storage::records::Position {
-        term: position.term,
-        index: position.index,
     }
 }

@@ -4,6 +4,8 @@
 //! Delivered messages are removed from the outbox a little later, those for all targets in one command. That is safe, because a
 //! target drops the numbers that it has seen.
 
+mod pause;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +16,10 @@ use futures::stream::FuturesUnordered;
 use longhaul_engine::outbox::{self, Delivery, Part};
 use longhaul_engine::{Command, Reply, Tables};
 use longhaul_types::{PartitionId, Timestamp, limits};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
+pub(crate) use self::pause::OutboxPause;
+use crate::command_queue::CommandQueue;
 use crate::core::Shared;
 use crate::errors::ProposeError;
 
@@ -32,139 +36,151 @@ pub trait OutboxTransport: Send + Sync + 'static {
     fn deliver(&self, delivery: Delivery) -> BoxFuture<'static, Result<u64, ProposeError>>;
 }
 
-/// Delivers the messages of a replica while it leads. Never returns.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    // Number of the messages that were delivered since the last acknowledgement.
-    let delivered = watch::Sender::new(0);
-    tokio::join!(biased; deliver_all(&shared, &delivered), acknowledge_all(&shared, &delivered));
+/// The job that delivers the messages of a replica.
+pub(crate) struct OutboxJob {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) queue: Arc<CommandQueue>,
+    pub(crate) transport: Arc<dyn OutboxTransport>,
+    pub(crate) pause: Arc<OutboxPause>,
+    /// Notified when there are messages for another target.
+    pub(crate) changed: Arc<Notify>,
 }
 
-/// Runs a future for each target that has messages. Never returns.
-async fn deliver_all(shared: &Shared, delivered: &watch::Sender<usize>) {
-    let (mut lanes, mut running) = (FuturesUnordered::new(), BTreeSet::new());
-    loop {
-        tokio::select! {
-            biased;
-            Some(target) = lanes.next() => drop(running.remove(&target)),
-            () = shared.outbox_changed.notified() => {
-                let targets = shared.with_leader(|leader, _, _| Ok(Vec::from_iter(leader.outbox.keys().copied())));
-                let new = targets.into_iter().flatten().filter(|target| running.insert(*target));
-                lanes.extend(new.map(|target| deliver(shared, target, delivered)));
-            }
-        }
+impl OutboxJob {
+    /// Delivers the messages of a replica while it leads. Never returns.
+    pub(crate) async fn run(self) {
+        // Number of the messages that were delivered since the last acknowledgement.
+        let delivered = watch::Sender::new(0);
+        tokio::join!(biased; self.deliver_all(&delivered), self.acknowledge_all(&delivered));
     }
-}
 
-/// Delivers the messages for one partition, and returns it when there are no more.
-async fn deliver(
-    shared: &Shared,
-    target: PartitionId,
-    delivered: &watch::Sender<usize>,
-) -> PartitionId {
-    let (source, mut received, mut since) = (shared.id, None, None);
-    while let Some((delivery, part)) = next(shared, target, received.take(), since) {
-        let (first, count) = (delivery.first, delivery.messages.len());
-        // If these are all messages in the outbox, any further one is newer than this time.
-        let later = (count < limits::DELIVERY_MESSAGES_MAX && part.source == source)
-            .then(|| shared.now().at);
-        let _under_way = shared.outbox_pause.begin().await;
-        match shared.outbox_transport.deliver(delivery).await {
-            Ok(through) if through + 1 >= first => {
-                (received, since) = (Some(part.delivered(through)), later);
-                delivered.send_modify(|all| *all += count);
-                continue;
-            }
-            Ok(through) => tracing::error!(
-                %source,
-                %target,
-                first,
-                through,
-                "the target lacks messages that it had confirmed; retrying in 50 ms"
-            ),
-            Err(ProposeError::Moved) if follow_splits(shared).await => continue,
-            Err(error) => {
-                tracing::debug!(%source, %target, %error, "could not deliver messages; retrying in 50 ms")
-            }
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
-    }
-    target
-}
-
-/// Makes the partition follow the splits that this node knows. Returns whether there were any that it had not followed.
-async fn follow_splits(shared: &Shared) -> bool {
-    let map = shared.map.0.borrow().clone();
-    if map.count() <= shared.core.lock().tables.partition().map.count() {
-        return false;
-    }
-    let (caller, outcome) = oneshot::channel();
-    // If the queue rejects the command, it drops the caller.
-    drop(shared.queue.push(Command::Route(map), Some(caller)));
-    matches!(outcome.await, Ok(Ok(Reply::Done)))
-}
-
-/// Removes delivered messages from the outbox. Never returns.
-async fn acknowledge_all(shared: &Shared, delivered: &watch::Sender<usize>) {
-    let mut count = delivered.subscribe();
-    loop {
-        drop(count.wait_for(|count| *count > 0).await);
-        drop(tokio::time::timeout(ACK_DELAY, count.wait_for(|count| *count >= ACK_MESSAGES)).await);
-        delivered.send_replace(0);
-        while !acknowledge(shared).await {
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-    }
-}
-
-/// Proposes to remove the delivered messages. Returns false if that has to be repeated.
-async fn acknowledge(shared: &Shared) -> bool {
-    let lanes = shared.with_leader(|leader, _, _| Ok(Vec::from_iter(leader.delivered.clone())));
-    let Some(lanes) = lanes.filter(|lanes| !lanes.is_empty()) else {
-        return true;
-    };
-    let (caller, outcome) = oneshot::channel();
-    // If the queue rejects the command, it drops the caller. That looks like any other lost outcome.
-    drop(
-        shared
-            .queue
-            .push(Command::AckOutboxes(lanes.clone()), Some(caller)),
-    );
-    let is_committed = matches!(outcome.await, Ok(Ok(_)));
-    if is_committed {
-        shared.with_leader(|leader, _, _| {
-            for (target, through) in lanes {
-                if leader.delivered.get(&target) == Some(&through) {
-                    leader.delivered.remove(&target);
+    /// Runs a future for each target that has messages. Never returns.
+    async fn deliver_all(&self, delivered: &watch::Sender<usize>) {
+        let (mut lanes, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        loop {
+            tokio::select! {
+                biased;
+                Some(target) = lanes.next() => drop(running.remove(&target)),
+                () = self.changed.notified() => {
+                    let targets = self.shared.with_leader(|leader, _, _| Ok(Vec::from_iter(leader.outbox.keys().copied())));
+                    let new = targets.into_iter().flatten().filter(|target| running.insert(*target));
+                    lanes.extend(new.map(|target| self.deliver(target, delivered)));
                 }
             }
-            Ok(())
-        });
-    }
-    is_committed
-}
-
-/// Returns the next messages to deliver. Returns `None` if there are none, or if this
-/// replica does not lead. `received` is the number in the outbox of the last message that has arrived. `since` is a time before which none of the next
-/// messages was added, if one is known.
-fn next(
-    shared: &Shared,
-    target: PartitionId,
-    received: Option<u64>,
-    since: Option<Timestamp>,
-) -> Option<(Delivery, Part)> {
-    shared.with_leader(|leader, tables, _| {
-        leader
-            .delivered
-            .extend(received.map(|through| (target, through)));
-        let after = leader.delivered.get(&target).copied().unwrap_or(0);
-        let next = outbox::next(tables, target, after)?;
-        match (&next, since) {
-            (None, _) => drop(leader.outbox.remove(&target)),
-            (Some(_), Some(since)) => drop(leader.outbox.insert(target, since)),
-            (Some(_), None) => {}
         }
-        Ok(next)
-    })?
+    }
+
+    /// Delivers the messages for one partition, and returns it when there are no more.
+    async fn deliver(&self, target: PartitionId, delivered: &watch::Sender<usize>) -> PartitionId {
+        let (source, mut received, mut since) = (self.shared.id, None, None);
+        while let Some((delivery, part)) = self.next(target, received.take(), since) {
+            let (first, count) = (delivery.first, delivery.messages.len());
+            // If these are all messages in the outbox, any further one is newer than this time.
+            let later = (count < limits::DELIVERY_MESSAGES_MAX && part.source == source)
+                .then(|| self.shared.now().at);
+            let _under_way = self.pause.begin().await;
+            match self.transport.deliver(delivery).await {
+                Ok(through) if through + 1 >= first => {
+                    (received, since) = (Some(part.delivered(through)), later);
+                    delivered.send_modify(|all| *all += count);
+                    continue;
+                }
+                Ok(through) => tracing::error!(
+                    %source,
+                    %target,
+                    first,
+                    through,
+                    "the target lacks messages that it had confirmed; retrying in 50 ms"
+                ),
+                Err(ProposeError::Moved) if self.follow_splits().await => continue,
+                Err(error) => {
+                    tracing::debug!(%source, %target, %error, "could not deliver messages; retrying in 50 ms")
+                }
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        target
+    }
+
+    /// Makes the partition follow the splits that this node knows. Returns whether there were any that it had not followed.
+    async fn follow_splits(&self) -> bool {
+        let map = self.shared.node.map.0.borrow().clone();
+        if map.count() <= self.shared.core.lock().tables.partition().map.count() {
+            return false;
+        }
+        let (caller, outcome) = oneshot::channel();
+        // If the queue rejects the command, it drops the caller.
+        drop(self.queue.push(Command::Route(map), Some(caller)));
+        matches!(outcome.await, Ok(Ok(Reply::Done)))
+    }
+
+    /// Removes delivered messages from the outbox. Never returns.
+    async fn acknowledge_all(&self, delivered: &watch::Sender<usize>) {
+        let mut count = delivered.subscribe();
+        loop {
+            drop(count.wait_for(|count| *count > 0).await);
+            drop(
+                tokio::time::timeout(ACK_DELAY, count.wait_for(|count| *count >= ACK_MESSAGES))
+                    .await,
+            );
+            delivered.send_replace(0);
+            while !self.acknowledge().await {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    /// Proposes to remove the delivered messages. Returns false if that has to be repeated.
+    async fn acknowledge(&self) -> bool {
+        let lanes = self
+            .shared
+            .with_leader(|leader, _, _| Ok(Vec::from_iter(leader.delivered.clone())));
+        let Some(lanes) = lanes.filter(|lanes| !lanes.is_empty()) else {
+            return true;
+        };
+        let (caller, outcome) = oneshot::channel();
+        // If the queue rejects the command, it drops the caller. That looks like any other lost outcome.
+        drop(
+            self.queue
+                .push(Command::AckOutboxes(lanes.clone()), Some(caller)),
+        );
+        let is_committed = matches!(outcome.await, Ok(Ok(_)));
+        if is_committed {
+            self.shared.with_leader(|leader, _, _| {
+                for (target, through) in lanes {
+                    if leader.delivered.get(&target) == Some(&through) {
+                        leader.delivered.remove(&target);
+                    }
+                }
+                Ok(())
+            });
+        }
+        is_committed
+    }
+
+    /// Returns the next messages to deliver. Returns `None` if there are none, or if this
+    /// replica does not lead. `received` is the number in the outbox of the last message that has arrived. `since` is a time before which none of the next
+    /// messages was added, if one is known.
+    fn next(
+        &self,
+        target: PartitionId,
+        received: Option<u64>,
+        since: Option<Timestamp>,
+    ) -> Option<(Delivery, Part)> {
+        self.shared.with_leader(|leader, tables, _| {
+            leader
+                .delivered
+                .extend(received.map(|through| (target, through)));
+            let after = leader.delivered.get(&target).copied().unwrap_or(0);
+            let next = outbox::next(tables, target, after)?;
+            match (&next, since) {
+                (None, _) => drop(leader.outbox.remove(&target)),
+                (Some(_), Some(since)) => drop(leader.outbox.insert(target, since)),
+                (Some(_), None) => {}
+            }
+            Ok(next)
+        })?
+    }
 }
 
 /// Returns the number of the last message received, from the reply to a [`Command::Deliver`].

@@ -2,13 +2,11 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge,
-    WorkKind, report,
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge, WorkKind,
 };
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
@@ -17,25 +15,51 @@ use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::turn::{TurnResponse, decide, fail};
-use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, TableFault, Tables};
-use longhaul_replication::Group;
+use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Tables};
+use longhaul_replication::{Group, Leadership};
+use longhaul_storage::Store;
 use longhaul_types::{ExecutionId, HubId, PartitionId, Timestamp};
-use tokio::sync::oneshot;
+use parking_lot::Mutex;
+use tokio::sync::{oneshot, watch};
 
+use crate::calls::ClientCalls;
+use crate::checkpoint::Checkpoints;
 use crate::clock::fresh_execution;
+use crate::command_queue::CommandQueue;
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
+use crate::diagnostics::Diagnostics;
 use crate::errors::{ProposeError, ReadError};
-use crate::leader::Leader;
 use crate::leases::{ActivityLease, TurnLease};
 use crate::memory::FullBudget;
+use crate::outbox::OutboxPause;
+use crate::retention::progress::Progress;
+use crate::split::Splitter;
 use crate::waiters::WaitFor;
 
 /// A partition with a replica on this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Partition {
     pub(crate) shared: Arc<Shared>,
+    pub(crate) handles: Arc<Handles>,
+}
+
+/// The ways to act on a replica. Code that holds only [`Shared`] has none of them.
+pub(crate) struct Handles {
     pub(crate) group: Group,
+    /// The current leader, as far as the tasks of this replica have followed. Closed when they have ended.
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    /// The store of the tables.
+    pub(crate) store: Option<Arc<dyn Store>>,
+    pub(crate) queue: Arc<CommandQueue>,
+    pub(crate) client_calls: ClientCalls,
+    /// Counts the answers to early turns that are dropped.
+    pub(crate) early_turns_dropped: metrics::Counter,
+    pub(crate) checkpoints: Arc<Checkpoints>,
+    pub(crate) splitter: Arc<Splitter>,
+    pub(crate) outbox_pause: Arc<OutboxPause>,
+    pub(crate) retention: Mutex<Progress>,
+    pub(crate) diagnostics: Diagnostics,
 }
 
 /// The committed history of the current generation.
@@ -72,25 +96,27 @@ impl Partition {
             dir: dir.display().to_string().into(),
             waits,
         };
-        if let Some(dir) = self.group.full_disk()
-            && self.group.leadership().borrow().is_leader
+        if let Some(dir) = self.group().full_disk()
+            && self.group().leadership().borrow().is_leader
         {
             return Err(full(dir, false));
         }
         tokio::select! {
             biased;
-            outcome = self.submit_call(command) => outcome,
-            dir = self.group.until_disk_is_full() => Err(full(dir, true)),
+            outcome = self.handles.client_calls.submit(command) => outcome,
+            dir = self.group().until_disk_is_full() => Err(full(dir, true)),
         }
     }
 
     /// Proposes a command and waits until it has been applied here, however long that takes.
     pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
-        let (caller, answer) = oneshot::channel();
-        self.shared.queue.push(command, Some(caller))?;
-        answer.await.unwrap_or(Err(ProposeError::Unknown(
-            "the partition stopped while the command was being committed",
-        )))
+        self.handles.queue.submit(command).await
+    }
+
+    /// Returns the handle for queries, inspections and statistics, which cannot propose commands.
+    #[must_use]
+    pub fn diagnostics(&self) -> &Diagnostics {
+        &self.handles.diagnostics
     }
 
     /// Waits until this replica has applied everything that was acknowledged before the call.
@@ -98,15 +124,11 @@ impl Partition {
     /// # Errors
     /// [`ReadError`], also if it does not lead.
     pub async fn barrier(&self) -> Result<(), ReadError> {
-        use longhaul_replication::ReadError as Failure;
-        self.group
-            .read_barrier()
-            .await
-            .map_err(|error| match error {
-                Failure::NotLeader { leader } => ReadError::NotLeader { leader },
-                Failure::RetryHere => ReadError::Unavailable("leadership could not be confirmed"),
-                Failure::Stopped(_) => ReadError::Unavailable("the partition has stopped"),
-            })
+        self.diagnostics().barrier().await
+    }
+
+    pub(crate) fn not_leading(&self) -> ReadError {
+        self.diagnostics().not_leading()
     }
 
     /// Confirms that this replica leads, and did so when this was called. Then a lease that it did not know has ended.
@@ -128,8 +150,8 @@ impl Partition {
     /// Returns whether this replica leads and hears from enough others to serve calls.
     #[must_use]
     pub fn serves(&self) -> bool {
-        let is_prepared = self.shared.leadership.borrow().is_leader;
-        is_prepared && self.group.leadership().borrow().is_leader && !self.group.is_cut_off()
+        let is_prepared = self.handles.leadership.borrow().is_leader;
+        is_prepared && self.group().leadership().borrow().is_leader && !self.group().is_cut_off()
     }
 
     /// Returns whether an item is leased under this id, as far as this replica knows: see [`Partition::confirm`].
@@ -199,11 +221,6 @@ impl Partition {
         let lease = guard.lease();
         drop(guard);
         self.abandon(lease, AbandonDelay::Backoff);
-    }
-
-    pub(crate) fn not_leading(&self) -> ReadError {
-        let leader = self.group.leadership().borrow().leader;
-        ReadError::NotLeader { leader }
     }
 
     /// Returns an instance, including everything acknowledged before the call.
@@ -295,7 +312,7 @@ impl Partition {
     /// # Errors
     /// [`ReadError`], also when leadership ends while waiting.
     pub async fn wait(&self, key: &InstanceKey, until: WaitFor) -> Result<InstanceView, ReadError> {
-        let written = self.group.last_written();
+        let written = self.group().last_written();
         let mut found = self.view_or_park(key, until)?;
         if let Looked::Met(_) = found {
             // Another replica may lead by now, and may have changed the instance.
@@ -313,7 +330,7 @@ impl Partition {
         let view = parked
             .await
             .map_err(|_| ReadError::Unavailable("the partition's leader changed; wait again"))?;
-        if !self.group.has_led_since(term, written) {
+        if !self.group().has_led_since(term, written) {
             self.barrier().await?;
         }
         Ok(view)
@@ -425,7 +442,7 @@ impl Partition {
             return Ok(true);
         };
         crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
-        let randomness = self.shared.randomness.clone();
+        let randomness = self.shared.node.randomness.clone();
         let now = self.shared.now_in_hub(lease.context.key.hub);
         let turn = decide(&lease.context, answer, now, &mut || {
             fresh_execution(&*randomness)
@@ -438,7 +455,7 @@ impl Partition {
             .await?;
         let is_dropped = is_early && !is_applied;
         if is_dropped {
-            self.shared.early_turns_dropped.increment(1);
+            self.handles.early_turns_dropped.increment(1);
         }
         Ok(!is_dropped)
     }
@@ -450,7 +467,7 @@ impl Partition {
         turn: CompleteTurn,
         at: Timestamp,
     ) -> CompleteTurn {
-        let config = &self.shared.config;
+        let config = &self.shared.node.config;
         let (events, bytes) = history_after(context, &turn);
         let grows = turn.ending.is_none();
         let limits = (config.history_events_max, config.history_bytes_max);
@@ -582,7 +599,7 @@ impl Partition {
     /// Ends the leases that have lasted too long, because their workers may have lost the items without a notice, and offers slow
     /// turns to other streams. Must be called every [`OVERDUE_INTERVAL`].
     pub(crate) fn check_leases(&self) {
-        let config = &self.shared.config;
+        let config = &self.shared.node.config;
         let overdue = self.shared.with_dispatcher(|dispatcher| {
             dispatcher.release_idle();
             dispatcher.sweep();
@@ -610,59 +627,19 @@ impl Partition {
             .lock()
             .tables
             .limit_residents(resident_bytes_max);
-        self.shared
-            .unwritten_bytes_max
-            .store(unwritten_bytes_max, Ordering::Relaxed);
+        self.handles
+            .checkpoints
+            .limit_unwritten(unwritten_bytes_max);
     }
 
     /// Sets the bytes of log after which the rows are flushed. [`crate::Config::durable_checkpoint_bytes`] is the minimum.
     pub fn allow_unflushed_log(&self, bytes: u64) {
-        let bytes = bytes.max(self.shared.config.durable_checkpoint_bytes);
-        self.shared
-            .durable_checkpoint_bytes
-            .store(bytes, Ordering::Relaxed);
+        self.handles.checkpoints.allow_unflushed_log(bytes);
     }
 
     /// Sets the replica's part of [`crate::Memory::waiting`], in bytes. Until then, it is that of one among all partitions.
     pub fn limit_waiting_work(&self, bytes_max: usize) {
-        self.shared
-            .waiting_bytes_max
-            .store(bytes_max, Ordering::Relaxed);
-    }
-
-    /// Returns a digest of the applied state, to compare processes and replicas. Reads all rows, under the lock.
-    ///
-    /// # Errors
-    /// [`TableFault`] if rows cannot be read.
-    pub fn state_digest(&self) -> Result<u128, TableFault> {
-        self.shared.core.lock().tables.state_digest()
-    }
-
-    /// Returns numbers for the dashboard and metrics.
-    #[must_use]
-    pub fn figures(&self) -> PartitionStats {
-        let core = self.shared.core.lock();
-        let stats = core.tables.statistics();
-        let leader = core.leader.as_ref();
-        let oldest = leader.and_then(|it| it.outbox.values().min());
-        PartitionStats {
-            leads: leader.is_some(),
-            resident_instances: stats.resident_instances as u64,
-            resident_bytes: stats.resident_bytes as u64,
-            queued: leader.map_or(0, |it| report::queued(&it.dispatcher) as u64),
-            parked: leader.map_or([0; 3], |it| it.dispatcher.tracker().parked()),
-            held: leader.map_or([0; 3], |it| it.dispatcher.holds().counts()),
-            timers: leader.map_or(0, Leader::timer_count),
-            waiters: leader.map_or(0, |it| it.waiters.len() as u64),
-            outboxes: leader.map_or(0, |it| {
-                let only_delivered = it
-                    .delivered
-                    .keys()
-                    .filter(|target| !it.outbox.contains_key(target));
-                (it.outbox.len() + only_delivered.count()) as u64
-            }),
-            outbox_age: oldest.map_or(Duration::ZERO, |since| self.shared.now().at.since(*since)),
-        }
+        self.shared.limit_waiting_work(bytes_max);
     }
 }
 
@@ -681,31 +658,6 @@ fn history_after(context: &TurnContext, turn: &CompleteTurn) -> (u64, u64) {
             bytes_before + u64::from(computed.history_bytes),
         ),
     }
-}
-
-/// Numbers of a partition for the dashboard and metrics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PartitionStats {
-    /// Whether this replica leads.
-    pub leads: bool,
-    /// Number of instances in memory.
-    pub resident_instances: u64,
-    /// Their approximate size in bytes.
-    pub resident_bytes: u64,
-    /// Number of work items that wait for a worker.
-    pub queued: u64,
-    /// Numbers of parked work items, by [`WorkKind`].
-    pub parked: [u64; 3],
-    /// Numbers of the work items that are held because of a code mismatch, by [`WorkKind`].
-    pub held: [u64; 3],
-    /// Number of alarms and delayed work items.
-    pub timers: u64,
-    /// Number of parked callers.
-    pub waiters: u64,
-    /// Number of partitions for which there are messages in the outbox.
-    pub outboxes: u64,
-    /// Upper bound of the time that the oldest of these messages has waited.
-    pub outbox_age: Duration,
 }
 
 /// The result of looking for an instance in a certain state.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
 use futures::future::join_all;
-use longhaul_dispatch::{LeaseId, ReadyCounts, Reminder, Tokens, WorkKind, WorkerStreams};
+use longhaul_dispatch::{LeaseId, Tokens, WorkKind, WorkerStreams};
 use longhaul_engine::{FeatureLevel, InstanceKey, TableFault, Tables};
 use longhaul_replication::{
     Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network, NodeId, destroy_log,
@@ -12,26 +12,29 @@ use longhaul_replication::{
 use longhaul_storage::{PartitionTables, Store};
 use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::backup::OutboxPause;
-use crate::calls::Calls;
+use crate::calls::ClientCalls;
+use crate::checkpoint::Checkpoints;
 use crate::clock::{Clock, Randomness, fresh_number};
-use crate::code_mismatches::CodeMismatches;
+use crate::command_queue::CommandQueue;
 use crate::config::Config;
-use crate::core::{Core, OnFault, Shared};
+use crate::core::Shared;
+use crate::diagnostics::Diagnostics;
+use crate::hold_policy::CodeMismatches;
 use crate::jobs::{Jobs, LastCheckpoint};
+use crate::known_map::KnownMap;
 use crate::machine::PartitionMachine;
 use crate::memory::Memory;
-use crate::outbox::OutboxTransport;
-use crate::partition::Partition;
-use crate::proposer::Queue;
-use crate::rate::Rate;
-use crate::split::{KnownMap, Splitting};
+use crate::node_context::NodeContext;
+use crate::outbox::{OutboxPause, OutboxTransport};
+use crate::partition::{Handles, Partition};
+use crate::split::Splitter;
 use crate::task_queues::TaskQueues;
-use crate::time::PartitionTime;
 use crate::time_skipping::{self, TimeSkipping};
+use crate::transfer;
+use crate::wakers::{Signals, Wakers};
 
 /// Settings and services that the partitions of a node use.
 pub struct Setup {
@@ -113,14 +116,9 @@ impl WeakPartitions {
 
 struct Directory {
     setup: Setup,
-    map: KnownMap,
-    tokens: Tokens,
+    node: Arc<NodeContext>,
     memory: Memory,
-    allowed_level: Arc<Mutex<FeatureLevel>>,
     worker_streams: WorkerStreams,
-    task_queues: TaskQueues,
-    code_mismatches: Arc<CodeMismatches>,
-    time_skipping: Option<Arc<TimeSkipping>>,
     hosted: RwLock<BTreeMap<PartitionId, Hosted>>,
     /// Held while replicas are started or stopped.
     changing: tokio::sync::Mutex<()>,
@@ -144,15 +142,26 @@ impl Partitions {
                 let partitions = WeakPartitions(directory.clone());
                 repeating.spawn(time_skipping::run(skipping, partitions));
             }
-            Directory {
+            let memory = Memory::new(&setup.config);
+            let node = NodeContext {
+                id: setup.node,
                 map: KnownMap(watch::Sender::new(setup.count.into())),
-                tokens: Tokens::new(&setup.token_key),
-                memory: Memory::new(&setup.config),
-                allowed_level: Arc::new(Mutex::new(setup.config.level.max(FeatureLevel::BASELINE))),
-                worker_streams,
-                task_queues: TaskQueues::default(),
-                code_mismatches: Arc::default(),
+                config: setup.config.clone(),
+                allowed_level: Mutex::new(setup.config.level.max(FeatureLevel::BASELINE)),
+                clock: setup.clock.clone(),
                 time_skipping,
+                randomness: setup.randomness.clone(),
+                tokens: Tokens::new(&setup.token_key),
+                waiting_memory: memory.waiting.clone(),
+                worker_streams: worker_streams.downgrade(),
+                task_queues: TaskQueues::default(),
+                code_mismatches: CodeMismatches::default(),
+                on_fault: setup.on_fault.clone(),
+            };
+            Directory {
+                node: Arc::new(node),
+                memory,
+                worker_streams,
                 hosted: RwLock::default(),
                 changing: tokio::sync::Mutex::default(),
                 _repeating: repeating,
@@ -170,21 +179,47 @@ impl Partitions {
         id: PartitionId,
         replica: ReplicaSetup,
     ) -> Result<Partition, StartError> {
-        let log = replica.log.clone();
+        let ReplicaSetup {
+            tables,
+            log,
+            store,
+            outbox_transport,
+        } = replica;
         let directory = &*self.0;
         let _one_at_a_time = directory.changing.lock().await;
         if self.hosted(id).is_some() {
             return Err(StartError::Hosted(id));
         }
         let (leadership, leadership_changes) = watch::channel(Leadership::default());
-        let shared = directory.shared(id, replica, leadership_changes);
-        let setup = &directory.setup;
+        let (setup, node) = (&directory.setup, &directory.node);
+        let queue = Arc::new(CommandQueue::new(
+            setup.config.queue_bytes_max,
+            &directory.memory.commands,
+        ));
+        let signals = Signals::default();
+        let wakers = Wakers::new(signals.clone(), queue.clone(), node.worker_streams.clone());
+        let shared = Arc::new(Shared::new(id, node.clone(), tables, log.bytes(), wakers));
+        let proposer = fresh_number(&*setup.randomness).max(1);
+        let checkpoints = Arc::new(Checkpoints::new(shared.clone()));
+        let splitter = Arc::new(Splitter::new(
+            shared.clone(),
+            checkpoints.clone(),
+            store.clone(),
+        ));
+        let machine = PartitionMachine::new(
+            shared.clone(),
+            log.clone(),
+            proposer,
+            checkpoints.clone(),
+            splitter.clone(),
+            transfer::staging(id, store.clone()),
+        );
         let on_fault = setup.on_fault.clone();
         let group = Group::start(GroupSetup {
             id: log.id(),
             node: setup.node,
             config: setup.group_config.clone(),
-            machine: Box::new(PartitionMachine::new(shared.clone(), log.clone())),
+            machine: Box::new(machine),
             log,
             network: setup.network.clone(),
             seed: fresh_number(&*setup.randomness),
@@ -192,9 +227,22 @@ impl Partitions {
         })
         .await
         .map_err(|error| StartError::Replica(id, error))?;
-        let partition = Partition { shared, group };
+        let handles = Arc::new(Handles {
+            diagnostics: Diagnostics::new(shared.clone(), group.clone()),
+            group,
+            leadership: leadership_changes,
+            store,
+            client_calls: ClientCalls::new(shared.clone(), queue.clone()),
+            queue,
+            early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
+            checkpoints,
+            splitter,
+            outbox_pause: Arc::new(OutboxPause::new()),
+            retention: Mutex::default(),
+        });
+        let partition = Partition { shared, handles };
         let hosted = Hosted {
-            jobs: Jobs::spawn(&partition, leadership),
+            jobs: Jobs::spawn(&partition, leadership, signals, proposer, outbox_transport),
             partition: partition.clone(),
         };
         directory.hosted.write().insert(id, hosted);
@@ -202,9 +250,9 @@ impl Partitions {
         let map = partition.shared.core.lock().tables.partition().map.clone();
         if let Some(parent) = map.parent(id).and_then(|parent| self.hosted(parent)) {
             partition
-                .shared
+                .handles
                 .outbox_pause
-                .hold_like(&parent.shared.outbox_pause);
+                .hold_like(&parent.handles.outbox_pause);
         }
         self.learn(&map);
         Ok(partition)
@@ -218,7 +266,7 @@ impl Partitions {
     /// [`StartError`].
     pub async fn found(&self, id: PartitionId, voters: BTreeSet<NodeId>) -> Result<(), StartError> {
         let partition = self.hosted(id).ok_or(StartError::NotHosted(id))?;
-        let founded = partition.group.initialize(voters).await;
+        let founded = partition.group().initialize(voters).await;
         founded.map_err(|_| StartError::Stopped(id))
     }
 
@@ -281,30 +329,30 @@ impl Partitions {
     /// Returns the partitions of the cluster, as far as this node knows them.
     #[must_use]
     pub fn map(&self) -> PartitionMap {
-        self.0.map.0.borrow().clone()
+        self.0.node.map.0.borrow().clone()
     }
 
     /// Returns a channel that tells of each longer map, and of each split that a replica here has applied.
     #[must_use]
     pub fn splits(&self) -> watch::Receiver<PartitionMap> {
-        self.0.map.0.subscribe()
+        self.0.node.map.0.subscribe()
     }
 
     /// Takes a map that is longer than the known one. All its splits must be committed.
     pub fn learn(&self, map: &PartitionMap) {
-        self.0.map.learn(map);
+        self.0.node.map.learn(map);
     }
 
     /// Lets leaders on this node raise their partitions to a level. All nodes must support it, from now on for good.
     pub fn allow_level(&self, level: FeatureLevel) {
-        let mut allowed = self.0.allowed_level.lock();
+        let mut allowed = self.0.node.allowed_level.lock();
         *allowed = level.max(*allowed);
     }
 
     /// Returns the level that all nodes are known to support, which is at least the baseline.
     #[must_use]
     pub fn allowed_level(&self) -> FeatureLevel {
-        *self.0.allowed_level.lock()
+        *self.0.node.allowed_level.lock()
     }
 
     /// Returns whether the tombstones of blobs are held after they are due, for a continuous backup.
@@ -328,13 +376,13 @@ impl Partitions {
     /// Returns the task queues as this node knows them.
     #[must_use]
     pub fn task_queues(&self) -> &TaskQueues {
-        &self.0.task_queues
+        &self.0.node.task_queues
     }
 
     /// Returns the clocks of the task hubs, if this node skips time.
     #[must_use]
     pub fn time_skipping(&self) -> Option<&TimeSkipping> {
-        self.0.time_skipping.as_deref()
+        self.0.node.time_skipping.as_deref()
     }
 
     pub(crate) fn clock(&self) -> &dyn Clock {
@@ -342,7 +390,7 @@ impl Partitions {
     }
 
     pub(crate) fn code_mismatches(&self) -> &CodeMismatches {
-        &self.0.code_mismatches
+        &self.0.node.code_mismatches
     }
 
     /// Returns the lease of a completion token, or `None` if the token was not created for this hub
@@ -361,7 +409,10 @@ impl Partitions {
         kind: WorkKind,
         token: &str,
     ) -> Option<(InstanceKey, LeaseId)> {
-        self.0.tokens.open(self.0.setup.count, hub, kind, token)
+        self.0
+            .node
+            .tokens
+            .open(self.0.setup.count, hub, kind, token)
     }
 
     /// Returns the instance that a completion token names. Does not check whether the token is genuine.
@@ -381,7 +432,7 @@ impl Partitions {
         let _one_at_a_time = self.0.changing.lock().await;
         let all = std::mem::take(&mut *self.0.hosted.write());
         for hosted in all.values() {
-            hosted.partition.shared.queue.close();
+            hosted.partition.handles.queue.close();
         }
         join_all(
             all.into_values()
@@ -406,83 +457,6 @@ impl Directory {
         self.worker_streams
             .set_partitions(hosted.values().map(|it| it.partition.clone()));
     }
-
-    fn shared(
-        &self,
-        id: PartitionId,
-        replica: ReplicaSetup,
-        leadership: watch::Receiver<Leadership>,
-    ) -> Arc<Shared> {
-        let ReplicaSetup {
-            mut tables,
-            log,
-            store,
-            outbox_transport,
-        } = replica;
-        let setup = &self.setup;
-        tables.limit_index_upkeep(setup.config.index_slice_rows);
-        let waiting_bytes_max =
-            setup.config.node_waiting_bytes_max / tables.partition().map.all().count();
-        let kept_bytes = setup.config.durable_checkpoint_bytes;
-        let stored = tables.partition().clock;
-        setup.clock.recall(stored);
-        Arc::new(Shared {
-            id,
-            node: setup.node,
-            map: self.map.clone(),
-            range: RwLock::new(tables.partition().range()),
-            store,
-            splitting: Splitting::default(),
-            replaced_leader: Notify::new(),
-            commands: Rate::default(),
-            retention: Mutex::default(),
-            config: setup.config.clone(),
-            allowed_level: self.allowed_level.clone(),
-            clock: setup.clock.clone(),
-            time: Mutex::new(PartitionTime::new(stored, setup.clock.elapsed())),
-            time_skipping: self.time_skipping.clone(),
-            randomness: setup.randomness.clone(),
-            tokens: self.tokens.clone(),
-            outbox_transport,
-            proposer: fresh_number(&*setup.randomness).max(1),
-            core: Mutex::new(Core {
-                tables,
-                generation: 0,
-                leader: None,
-                calls: BTreeMap::new(),
-                bytes_since_durable: log.bytes().saturating_sub(kept_bytes),
-                bytes_since_written: 0,
-            }),
-            queue: Queue::new(setup.config.queue_bytes_max, &self.memory.commands),
-            waiting_memory: self.memory.waiting.clone(),
-            waiting_bytes_max: waiting_bytes_max.into(),
-            reading_wanted: Notify::new(),
-            worker_streams: self.worker_streams.downgrade(),
-            ready: ReadyCounts::default(),
-            reminder: Reminder::default(),
-            early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
-            survey_wanted: Notify::new(),
-            timers_changed: Notify::new(),
-            outbox_changed: Notify::new(),
-            task_queues: self.task_queues.clone(),
-            code_mismatches: self.code_mismatches.clone(),
-            task_queues_changed: Notify::new(),
-            unwritten_bytes_max: setup.config.unwritten_bytes_max.into(),
-            durable_checkpoint_bytes: setup.config.durable_checkpoint_bytes.into(),
-            leadership,
-            on_fault: table_faults(setup.on_fault.clone()),
-            checkpointing: tokio::sync::Mutex::default(),
-            checkpoint_wanted: Notify::new(),
-            written: Notify::new(),
-            uncollected: Mutex::default(),
-            outbox_pause: OutboxPause::new(),
-            calls: Calls::default(),
-        })
-    }
-}
-
-fn table_faults(on_fault: Arc<dyn Fn(PartitionId, String) + Send + Sync>) -> OnFault {
-    Arc::new(move |id, fault: TableFault| on_fault(id, fault.to_string()))
 }
 
 #[cfg(test)]

@@ -11,11 +11,13 @@ use std::time::Duration;
 
 use longhaul_engine::command::Batch;
 use longhaul_engine::{Command, Now, Tables};
+use longhaul_replication::Group;
 use longhaul_storage::PartitionTables;
 use longhaul_storage::records::encode_batch;
 use longhaul_types::{FeatureLevel, Timestamp};
 
-use crate::partition::Partition;
+use crate::checkpoint::Checkpoints;
+use crate::core::Shared;
 
 /// Pause before a raise is proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -26,29 +28,25 @@ pub(crate) fn is_complete(tables: &PartitionTables) -> bool {
 }
 
 /// Returns when the preparation [is complete](is_complete). The caller must cancel it when the leadership of `term` ends.
-pub(crate) async fn run(Partition { shared, group }: &Partition, term: u64) {
+pub(crate) async fn run(shared: &Shared, group: &Group, checkpoints: &Checkpoints, term: u64) {
     while shared.core.lock().tables.partition().level < FeatureLevel::BASELINE {
         // Without a time, because the partition's clock tells the new leader when its predecessors last handed out work.
         let batch = Batch {
             now: Now::from(Timestamp::EPOCH),
             proposer: 0,
             number: 0,
-            commands: vec![Command::RaiseFeatureLevel(*shared.allowed_level.lock())],
+            commands: vec![Command::RaiseFeatureLevel(
+                *shared.node.allowed_level.lock(),
+            )],
         };
         if let Err(error) = group.propose(term, encode_batch(&batch)).await {
             tracing::debug!(partition = %shared.id, %error, "could not raise the feature level; retrying in 100 ms");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
-    loop {
-        // Created before the check, so that the end of a checkpoint is not missed.
-        let written = shared.written.notified();
-        if shared.core.lock().tables.index().is_some() {
-            return;
-        }
-        shared.checkpoint_wanted.notify_one();
-        written.await;
-    }
+    checkpoints
+        .write_until(|tables| tables.index().is_some())
+        .await;
 }
 
 #[cfg(test)]

@@ -11,13 +11,12 @@
 mod class_limit;
 mod inbox_limit;
 mod pace;
-mod queue;
+
 mod waiting_limit;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -31,9 +30,9 @@ use tokio::time::{Instant, sleep_until};
 
 use self::inbox_limit::InboxLimit;
 use self::pace::{Load, Pace};
-pub(crate) use self::queue::Queue;
-use self::queue::reject;
-use crate::core::{Caller, Core, Shared};
+use crate::checkpoint::Checkpoints;
+use crate::command_queue::{Caller, CommandQueue, reject};
+use crate::core::{Core, Shared};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
 
@@ -59,7 +58,11 @@ struct Proposed {
 }
 
 struct Proposer {
+    /// Distinguishes the batches of this process from those of other nodes and of earlier processes.
+    id: u64,
     shared: Arc<Shared>,
+    queue: Arc<CommandQueue>,
+    checkpoints: Arc<Checkpoints>,
     group: Group,
     /// Number of the open entry.
     number: u64,
@@ -73,9 +76,18 @@ struct Proposer {
 }
 
 /// Proposes commands until the queue is closed and every proposal has an outcome.
-pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
+pub(crate) async fn run(
+    id: u64,
+    shared: Arc<Shared>,
+    queue: Arc<CommandQueue>,
+    checkpoints: Arc<Checkpoints>,
+    group: Group,
+) {
     let mut proposer = Proposer {
-        shared: shared.clone(),
+        id,
+        shared,
+        queue: queue.clone(),
+        checkpoints,
         group,
         number: 1,
         open: OpenEntry::default(),
@@ -102,7 +114,7 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
                 continue;
             }
             Some(due) if due != alarm.deadline() => alarm.as_mut().reset(due),
-            None if outcomes.is_empty() && shared.queue.is_closed() => return,
+            None if outcomes.is_empty() && queue.is_closed() => return,
             Some(_) | None => {}
         }
         // Otherwise a new command changes nothing before an entry has ended.
@@ -110,7 +122,7 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
         tokio::select! {
             biased;
             Some((number, outcome)) = outcomes.next() => proposer.finish(number, outcome),
-            () = shared.queue.grown.notified(), if admits => {}
+            () = queue.grown.notified(), if admits => {}
             () = &mut alarm, if due.is_some() => {}
         }
     }
@@ -119,17 +131,17 @@ pub(crate) async fn run(shared: Arc<Shared>, group: Group) {
 impl Proposer {
     /// Moves commands from the queue to the open entry, and offers their early turns.
     fn admit(&mut self, now: Instant) {
-        if self.open.is_full || self.shared.queue.is_empty() {
+        if self.open.is_full || self.queue.is_empty() {
             return;
         }
         let shared = self.shared.clone();
-        let (config, mut taken) = (&shared.config, std::mem::take(&mut self.taken));
+        let (config, mut taken) = (&shared.node.config, std::mem::take(&mut self.taken));
         let (mut rejected, mut notifications) = (Vec::new(), Notifications::default());
         let mut core = shared.core.lock();
         let commands_max = self.commands_max(&core.tables);
         let room = commands_max.saturating_sub(self.open.commands.len());
         let bytes_max = config.entry_bytes_max - self.open.bytes;
-        self.open.bytes += shared.queue.take(room, bytes_max, &mut taken);
+        self.open.bytes += self.queue.take(room, bytes_max, &mut taken);
         let is_under_way = |number| number == self.number || core.calls.contains_key(&number);
         self.inbox_limit.retain(is_under_way);
         for (command, caller) in taken.drain(..) {
@@ -145,18 +157,18 @@ impl Proposer {
         } = &mut *core
             && let Err(fault) = leader.end_access(tables, || shared.now(), &mut notifications)
         {
-            (shared.on_fault)(shared.id, fault);
+            shared.report(fault);
         }
         drop(core);
         self.taken = taken;
         if self.open.commands.is_empty() {
-            shared.queue.release(std::mem::take(&mut self.open.bytes));
+            self.queue.release(std::mem::take(&mut self.open.bytes));
         }
         self.open.is_full =
             self.open.commands.len() >= commands_max || self.open.bytes >= config.entry_bytes_max;
         shared.wake(notifications);
-        if !shared.queue.is_empty() {
-            shared.queue.grown.notify_one();
+        if !self.queue.is_empty() {
+            self.queue.grown.notify_one();
         }
         for (caller, error) in rejected {
             reject(caller, error);
@@ -166,9 +178,9 @@ impl Proposer {
     /// Returns how many commands may go into one entry. The changes of an entry are written to storage as a whole, and a
     /// small command changes the whole record of a large instance. So an entry has fewer commands if instances are large.
     fn commands_max(&self, tables: &PartitionTables) -> usize {
-        let (tables, config) = (tables.statistics(), &self.shared.config);
+        let (tables, config) = (tables.statistics(), &self.shared.node.config);
         let instance_bytes = tables.resident_bytes / tables.resident_instances.max(1);
-        let unwritten_max = self.shared.unwritten_bytes_max.load(Ordering::Relaxed);
+        let unwritten_max = self.checkpoints.unwritten_bytes_max();
         let unwritten_max = usize::try_from(unwritten_max).unwrap_or(usize::MAX);
         (unwritten_max / instance_bytes.max(1)).clamp(1, config.entry_commands_max)
     }
@@ -185,14 +197,14 @@ impl Proposer {
         let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
         let before = in_flight.chain(&self.open.commands);
         waiting_limit::admit(
-            &self.shared.waiting_memory,
+            &self.shared.node.waiting_memory,
             leader,
             tables,
             command,
             before.clone(),
         )?;
-        class_limit::admit(&self.shared.waiting_memory, leader, tables, command)?;
-        let config = &self.shared.config;
+        class_limit::admit(&self.shared.node.waiting_memory, leader, tables, command)?;
+        let config = &self.shared.node.config;
         let is_held = |key: &_| leader.dispatcher.holds_signal(key);
         let max = config.pending_events_max;
         self.inbox_limit
@@ -205,7 +217,7 @@ impl Proposer {
             .dispatcher
             .offer_early(tables, (self.number, command), before);
         Ok(offered.unwrap_or_else(|fault| {
-            (self.shared.on_fault)(self.shared.id, fault);
+            self.shared.report(fault);
             false
         }))
     }
@@ -229,12 +241,12 @@ impl Proposer {
     }
 
     fn may_grow(&self) -> bool {
-        !self.open.is_full && !self.shared.queue.is_closed()
+        !self.open.is_full && !self.queue.is_closed()
     }
 
     /// Returns when the open entry is to be proposed; `None` if it is empty, or if another entry has to end first.
     fn due(&self) -> Option<Instant> {
-        let config = &self.shared.config;
+        let config = &self.shared.node.config;
         let bytes: usize = self.in_flight.values().map(|entry| entry.bytes).sum();
         let has_room = self.in_flight.len() < config.entries_in_flight_max
             && (self.in_flight.len() == 1 || bytes < 2 * config.entry_bytes_max);
@@ -259,13 +271,13 @@ impl Proposer {
         let mut core = self.shared.core.lock();
         let Some(term) = core.leader.as_ref().map(|leader| leader.term) else {
             drop(core);
-            self.shared.queue.release(entry.bytes);
+            self.queue.release(entry.bytes);
             for caller in entry.callers {
                 reject(caller, self.not_leader());
             }
             return None;
         };
-        let level = *self.shared.allowed_level.lock();
+        let level = *self.shared.node.allowed_level.lock();
         if core.tables.partition().level < level {
             entry.commands.insert(0, Command::RaiseFeatureLevel(level));
             entry.callers.insert(0, None);
@@ -274,7 +286,7 @@ impl Proposer {
         drop(core);
         let batch = Batch {
             now: self.shared.now(),
-            proposer: self.shared.proposer,
+            proposer: self.id,
             number,
             commands: entry.commands,
         };
@@ -297,9 +309,7 @@ impl Proposer {
     /// Replies to the callers of an entry that was not applied. The others got their replies when the entry was applied.
     fn finish(&mut self, number: u64, outcome: Result<(), Failure>) {
         let entry = self.in_flight.remove(&number);
-        self.shared
-            .queue
-            .release(entry.as_ref().map_or(0, |it| it.bytes));
+        self.queue.release(entry.as_ref().map_or(0, |it| it.bytes));
         match entry {
             Some(entry) if outcome.is_ok() => self.pace.committed(entry.at.elapsed()),
             Some(_) | None => self.pace.failed(),

@@ -1,28 +1,22 @@
 //! Deletes instances whose retention time has passed.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+pub(crate) mod progress;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
-use longhaul_engine::query::{EndedFilter, Span, StatusSet};
-use longhaul_engine::{InstanceView, Status};
-use longhaul_types::{HubId, RetentionPolicy, Timestamp};
+use longhaul_engine::command::PurgeTarget;
+use longhaul_engine::query::{EndedFilter, StatusSet, TimePosition};
+use longhaul_engine::{Command, InstanceKey, InstanceView, Reply};
+use longhaul_types::{HubId, RetentionPolicy};
 use tokio::time::Instant;
 
+use crate::deletion::BATCH_MAX;
 use crate::errors::ProposeError;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
 
 /// Number of partitions that are purged concurrently. Their commands share log syncs, and their disk reads overlap.
 const CONCURRENCY: usize = 16;
-
-/// A pass starts this long before the end of the previous one, to find instances whose completion was still being committed.
-const OVERLAP: Duration = Duration::from_secs(10);
-
-/// How often a pass starts at the beginning of the index anyway. Instances that were spared are behind the overlap, and a wrong clock can
-/// put others there.
-const FULL_SCAN_INTERVAL: Duration = Duration::from_secs(120);
 
 /// Tells whether a cleanup selects a finished instance for deletion.
 pub type IsSelected<'a> = &'a (dyn Fn(&InstanceView) -> bool + Sync);
@@ -49,43 +43,6 @@ impl Keeper for NeedsNothing {
         _: IsSelected<'a>,
     ) -> BoxFuture<'a, Vec<bool>> {
         Box::pin(std::future::ready(vec![false; views.len()]))
-    }
-}
-
-/// Remembers how far a partition has been purged, so that a pass does not scan the tombstones of all earlier passes.
-#[derive(Default)]
-pub(crate) struct Progress {
-    /// By task hub and status number.
-    purged_before: BTreeMap<(HubId, i32), Timestamp>,
-    expires_at: Option<Instant>,
-}
-
-impl Progress {
-    /// Returns the filter for a pass that purges the instances that ended before a time.
-    fn filter(
-        &mut self,
-        hub: HubId,
-        status: Status,
-        before: Timestamp,
-        now: Instant,
-    ) -> EndedFilter {
-        if self.expires_at.take_if(|at| *at <= now).is_some() {
-            self.purged_before.clear();
-        }
-        let reached = self.purged_before.get(&(hub, status.to_wire()));
-        EndedFilter {
-            hub,
-            statuses: StatusSet::NONE.with(status),
-            completed: Span {
-                from: reached.map(|it| before.min(*it) - OVERLAP),
-                to: Some(before),
-            },
-        }
-    }
-
-    fn advance(&mut self, hub: HubId, status: Status, before: Timestamp, now: Instant) {
-        self.expires_at.get_or_insert(now + FULL_SCAN_INTERVAL);
-        self.purged_before.insert((hub, status.to_wire()), before);
     }
 }
 
@@ -121,7 +78,7 @@ async fn purge_partition(
     policy: &RetentionPolicy,
     keeper: &dyn Keeper,
 ) -> Result<u64, ProposeError> {
-    let now = partition.shared.clock.for_deletion();
+    let now = partition.shared.node.clock.for_deletion();
     let has_expired = |view: &InstanceView| {
         let lifetime = view.completed_at.zip(policy.age(hub, view.status));
         lifetime.is_some_and(|(completed, age)| completed < now - age)
@@ -134,9 +91,9 @@ async fn purge_partition(
         let Some(age) = policy.age(hub, status) else {
             continue;
         };
-        let (progress, before) = (&partition.shared.retention, now - age);
+        let (progress, before) = (&partition.handles.retention, now - age);
         let filter = progress.lock().filter(hub, status, before, Instant::now());
-        if partition.may_have_ended(&filter).await {
+        if partition.diagnostics().may_have_ended(&filter).await {
             deleted += partition.purge_ended(&filter, keeper, &has_expired).await?;
         }
         progress.lock().advance(hub, status, before, Instant::now());
@@ -144,30 +101,65 @@ async fn purge_partition(
     Ok(deleted)
 }
 
+impl Partition {
+    /// Deletes the ended instances that match a filter, a few at a time, except those that `keeper` still needs. `is_selected` covers all
+    /// filters of the same pass. Returns how many were deleted.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: some instances may have been deleted.
+    pub(crate) async fn purge_ended(
+        &self,
+        filter: &EndedFilter,
+        keeper: &dyn Keeper,
+        is_selected: IsSelected<'_>,
+    ) -> Result<u64, ProposeError> {
+        let hub = filter.hub;
+        let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
+        let (mut deleted, mut cursor) = (0, None);
+        loop {
+            let reads_payloads = self.purge_reads_payloads(hub);
+            let (filter, after) = (filter.clone(), cursor.take());
+            let batch = self.diagnostics().read_snapshot(move |snapshot| {
+                let mut found = snapshot.ended(&filter, after.as_ref(), BATCH_MAX)?;
+                found.truncate(
+                    snapshot.deletion_batch_len(found.iter().map(key_of), reads_payloads)?,
+                );
+                Ok((snapshot.outlines(found.iter().map(key_of))?, found.pop()))
+            });
+            let (batch, Some(last)) = batch.await? else {
+                break;
+            };
+            cursor = Some(last);
+            let needed = keeper.needed(&batch, is_selected).await;
+            let unneeded = batch
+                .into_iter()
+                .zip(needed)
+                .filter(|(_, is_needed)| !is_needed);
+            let targets = Vec::from_iter(unneeded.map(|(view, _)| PurgeTarget {
+                key: view.key,
+                completed_at: view.completed_at,
+            }));
+            if targets.is_empty() {
+                continue;
+            }
+            match self.propose(Command::Purge { targets }).await? {
+                Reply::Purged { count, .. } => deleted += u64::from(count),
+                _ => break,
+            }
+        }
+        Ok(deleted)
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use longhaul_engine::Command;
+    use std::time::Duration;
+
     use longhaul_types::RetentionAges;
 
     use super::*;
     use crate::Config;
     use crate::testing::{HUB, Node, creation, key, until};
-
-    #[test]
-    fn a_pass_continues_after_the_previous_one_until_a_full_scan_is_due() {
-        let at = |seconds| Timestamp { seconds, nanos: 0 };
-        let (mut progress, now) = (Progress::default(), Instant::now());
-        progress.advance(HUB, Status::Completed, at(100), now);
-        let mut start =
-            |status, before, now| progress.filter(HUB, status, at(before), now).completed.from;
-        assert_eq!(start(Status::Completed, 500, now), Some(at(90)));
-        assert_eq!(start(Status::Completed, 50, now), Some(at(40)));
-        assert_eq!(start(Status::Failed, 500, now), None);
-        assert_eq!(
-            start(Status::Completed, 500, now + FULL_SCAN_INTERVAL),
-            None
-        );
-    }
 
     #[tokio::test(start_paused = true)]
     async fn partitions_do_not_wait_for_each_other() {

@@ -13,24 +13,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use longhaul_engine::command::Batch;
 use longhaul_engine::tables::PartitionState;
-use longhaul_engine::{Command, Now, TableFault, split};
+use longhaul_engine::{TableFault, split};
 use longhaul_replication::{
     Applied, ForcedCheckpoint, GroupLog, MachineFault, Position, initial_state,
 };
-use longhaul_storage::records::{PartitionRow, encode_batch};
+use longhaul_storage::records::PartitionRow;
 use longhaul_storage::{Division, Store, keys};
-use longhaul_types::{HashRange, NodeId, PartitionMap};
+use longhaul_types::{NodeId, PartitionMap};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use crate::checkpoint::{Checkpoints, relief};
 use crate::core::Shared;
-use crate::errors::ProposeError;
 use crate::leader::Notifications;
-use crate::machine::storage_position;
-use crate::partition::Partition;
-use crate::relief;
+use crate::transfer::storage_position;
 
 /// How often a prepared replica copies its changes to the halves.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,32 +35,12 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(200);
 /// Pause after a failed step.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest map of partitions that a node has seen. Clones share it.
-#[derive(Clone)]
-pub(crate) struct KnownMap(pub(crate) watch::Sender<PartitionMap>);
-
-impl KnownMap {
-    /// Takes a map that is longer than the known one.
-    pub(crate) fn learn(&self, map: &PartitionMap) {
-        if map.count() > self.0.borrow().count() {
-            self.follow(map);
-        }
-    }
-
-    /// Does the same with the map of a replica on this node. Tells the receivers in any case, because the node may wait for that
-    /// replica to apply a split.
-    pub(crate) fn follow(&self, map: &PartitionMap) {
-        self.0.send_modify(|known| {
-            if map.count() > known.count() {
-                known.clone_from(map);
-            }
-        });
-    }
-}
-
 /// The next split of a replica.
-#[derive(Default)]
-pub(crate) struct Splitting {
+pub(crate) struct Splitter {
+    shared: Arc<Shared>,
+    checkpoints: Arc<Checkpoints>,
+    /// The store of the tables. Without one, splits are rejected.
+    store: Option<Arc<dyn Store>>,
     /// The map after the split, and whether the rows are divided for it.
     next: watch::Sender<Option<(PartitionMap, bool)>>,
     division: Mutex<Option<Begun>>,
@@ -75,26 +52,28 @@ struct Begun {
     of: (u16, u64),
 }
 
-impl Partition {
-    /// Returns the hashes that this replica owns, as of its last applied entry.
-    #[must_use]
-    pub fn range(&self) -> HashRange {
-        *self.shared.range.read()
+impl Splitter {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        checkpoints: Arc<Checkpoints>,
+        store: Option<Arc<dyn Store>>,
+    ) -> Self {
+        Self {
+            shared,
+            checkpoints,
+            store,
+            next: watch::Sender::default(),
+            division: Mutex::default(),
+        }
     }
 
-    /// Returns [`PartitionMap::halvings`] of that range.
-    #[must_use]
-    pub fn halvings(&self) -> u8 {
-        self.range().bits() - self.shared.map.0.borrow().first().get().ilog2() as u8
-    }
-
-    /// Begins to prepare the last split of `map` in the background, unless this replica has begun or applied it. Returns whether
-    /// applying it takes only a moment.
-    pub fn prepare_split(&self, map: &PartitionMap) -> bool {
+    /// Begins to prepare the last split of `map`, unless this replica has begun or applied it. Returns whether applying it takes only a
+    /// moment.
+    pub(crate) fn prepare(&self, map: &PartitionMap) -> bool {
         if !self.shared.is_before(map) {
             return true;
         }
-        let next = &self.shared.splitting.next;
+        let next = &self.next;
         next.send_if_modified(|next| {
             let is_new = next.as_ref().is_none_or(|(next, _)| next != map);
             is_new.then(|| *next = Some((map.clone(), false))).is_some()
@@ -104,50 +83,8 @@ impl Partition {
             .is_some_and(|(_, is_prepared)| *is_prepared)
     }
 
-    /// Returns whether this replica prepares a split.
-    #[must_use]
-    pub fn is_splitting(&self) -> bool {
-        self.shared.splitting.next.borrow().is_some()
-    }
-
-    /// Makes the last split of `map`, unless it was made before. The child's group begins with these voters.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: it may be asked for again.
-    pub async fn split(&self, map: PartitionMap, voters: Vec<NodeId>) -> Result<(), ProposeError> {
-        if !self.shared.is_before(&map) {
-            return Ok(());
-        }
-        self.submit(Command::Route(map.with_only(map.count() - 1)))
-            .await?;
-        let batch = Batch {
-            now: Now::from(longhaul_types::Timestamp::EPOCH),
-            proposer: 0,
-            number: 0,
-            commands: vec![Command::Split {
-                map: map.clone(),
-                voters,
-            }],
-        };
-        let term = self.leadership().borrow().term;
-        let proposed = self.group.propose(term, encode_batch(&batch)).await;
-        match self.shared.is_before(&map) {
-            false => Ok(()),
-            true if proposed.is_ok() => Err(ProposeError::NotApplied(
-                "the split does not follow from the partition's state",
-            )),
-            true => Err(ProposeError::Unknown(
-                "leadership was lost during the split",
-            )),
-        }
-    }
-}
-
-impl Shared {
-    /// Returns whether this replica still has to apply the last split of `map`.
-    fn is_before(&self, map: &PartitionMap) -> bool {
-        map.range(self.id)
-            .is_some_and(|after| self.range.read().bits() < after.bits())
+    pub(crate) fn is_preparing(&self) -> bool {
+        self.next.borrow().is_some()
     }
 
     /// Runs `work` on a thread that may block.
@@ -155,7 +92,7 @@ impl Shared {
         &self,
         work: impl FnOnce() -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, MachineFault> {
-        let outcome = self.config.checkpoint_thread.run(work).await;
+        let outcome = self.shared.node.config.checkpoint_thread.run(work).await;
         outcome
             .map_err(MachineFault::new)?
             .map_err(MachineFault::new)
@@ -173,7 +110,7 @@ impl Shared {
             .clone()
             .ok_or_else(|| MachineFault::new("this replica has no store to split"))?;
         let (whole, of) = {
-            let core = self.core.lock();
+            let core = self.shared.core.lock();
             (core.tables.whole(), (map.count(), core.generation))
         };
         let (earlier, map) = (begun.take(), map.clone());
@@ -190,19 +127,24 @@ impl Shared {
     }
 }
 
-/// Prepares the splits that [`Partition::prepare_split`] names. Never returns.
-pub(crate) async fn prepare(shared: Arc<Shared>) {
-    let Splitting { next, division, .. } = &shared.splitting;
+/// Prepares the splits that [`Splitter::prepare`] names. Never returns.
+pub(crate) async fn run(splitter: Arc<Splitter>) {
+    let Splitter {
+        shared,
+        next,
+        division,
+        ..
+    } = &*splitter;
     let mut wanted = next.subscribe();
     while let Ok(Some((map, _))) = wanted.wait_for(Option::is_some).await.map(|it| it.clone()) {
         let (mut begun, began) = (division.lock().await, Instant::now());
         if !shared.is_before(&map) {
             next.send_if_modified(|next| next.take_if(|(next, _)| *next == map).is_some());
             drop(begun);
-            give_up(&shared).await;
+            give_up(&splitter).await;
             continue;
         }
-        let is_prepared = match shared.divide(&mut begun, &map).await {
+        let is_prepared = match splitter.divide(&mut begun, &map).await {
             Ok(is_prepared) => is_prepared,
             // Also if a snapshot has replaced the rows meanwhile. Other users of a broken store stop the node.
             Err(fault) => {
@@ -229,11 +171,13 @@ pub(crate) async fn prepare(shared: Arc<Shared>) {
 }
 
 /// Removes the halves that were prepared, or the rows that they have replaced.
-pub(crate) async fn give_up(shared: &Shared) {
-    if let Some(begun) = shared.splitting.division.lock().await.take() {
+pub(crate) async fn give_up(splitter: &Splitter) {
+    let shared = &splitter.shared;
+    if let Some(begun) = splitter.division.lock().await.take() {
         // The join fails only when the runtime shuts down.
         drop(
             shared
+                .node
                 .config
                 .checkpoint_thread
                 .run(move || drop(begun))
@@ -246,12 +190,13 @@ pub(crate) async fn give_up(shared: &Shared) {
 ///
 /// The present tables never record the entry, so that it is applied again after a crash before the halves are installed.
 pub(crate) fn apply(
-    shared: &Arc<Shared>,
+    splitter: &Arc<Splitter>,
     log: &GroupLog,
     position: Position,
     map: &PartitionMap,
     voters: &[NodeId],
 ) -> Result<Option<ForcedCheckpoint>, MachineFault> {
+    let shared = &splitter.shared;
     let mut core = shared.core.lock();
     let halves = split::halves(&mut core.tables, map).map_err(MachineFault::new)?;
     let Some([parent, child]) = halves.filter(|_| !voters.is_empty()) else {
@@ -265,9 +210,9 @@ pub(crate) fn apply(
         row(parent, applied),
         row(child, initial_state(voters.iter().copied().collect())),
     ];
-    let with_child = voters.contains(&shared.node);
+    let with_child = voters.contains(&shared.node.id);
     Ok(Some(
-        install(shared.clone(), log.clone(), position, rows, with_child).boxed(),
+        install(splitter.clone(), log.clone(), position, rows, with_child).boxed(),
     ))
 }
 
@@ -288,25 +233,26 @@ fn row(
 }
 
 async fn install(
-    shared: Arc<Shared>,
+    splitter: Arc<Splitter>,
     log: GroupLog,
     position: Position,
     rows: [PartitionRow; 2],
     with_child: bool,
 ) -> Result<(), MachineFault> {
+    let shared = &splitter.shared;
     let (began, map) = (Instant::now(), rows[0].state.map.clone());
     relief::flush_log(&log, Some(position.index)).await?;
-    relief::run(shared.clone(), log).await?;
-    let mut slot = shared.splitting.division.lock().await;
+    relief::run(splitter.checkpoints.clone(), log).await?;
+    let mut slot = splitter.division.lock().await;
     let is_current = |begun: &Begun| begun.of == (map.count(), shared.core.lock().generation);
     if !slot
         .as_ref()
         .is_some_and(|it| is_current(it) && it.division.is_copied())
     {
-        while !shared.divide(&mut slot, &map).await? {}
+        while !splitter.divide(&mut slot, &map).await? {}
     }
     let mut begun = slot.take().expect("the rows were just divided");
-    let (lower, begun) = shared
+    let (lower, begun) = splitter
         .blocking(move || Ok((begun.division.finish(rows, with_child)?, begun)))
         .await?;
     let mut notifications = Notifications::default();
@@ -321,12 +267,12 @@ async fn install(
         replaced
     };
     shared.wake(notifications);
-    shared.commands.halve();
-    shared.map.follow(&map);
+    shared.command_rate.halve();
+    shared.node.map.follow(&map);
     metrics::histogram!("longhaul_partition_split_pause_seconds").record(began.elapsed());
     tracing::debug!(partition = %shared.id, pause = ?began.elapsed(), "applied a split");
     // Freeing the memory and the files takes a while, so the entry does not wait for it.
-    let thread = shared.config.checkpoint_thread;
+    let thread = shared.node.config.checkpoint_thread;
     tokio::spawn(async move { thread.run(move || drop((replaced, begun))).await });
     Ok(())
 }

@@ -19,7 +19,7 @@ impl Partition {
         let Some(term) = asking.flatten() else {
             return;
         };
-        if let Some(worker_streams) = self.shared.worker_streams.upgrade() {
+        if let Some(worker_streams) = self.shared.node.worker_streams.upgrade() {
             worker_streams.report_leases(self, term).await;
         }
         self.shared.with_leader(|leader, _, _| {
@@ -47,7 +47,7 @@ impl Partition {
         tracing::debug!(partition = %shared.id, ?request, "another leader has taken over work; leasing no more");
         shared.wake(notifications);
         if let Err(fault) = outcome {
-            (shared.on_fault)(shared.id, fault);
+            shared.report(fault);
         }
     }
 

@@ -96,3 +96,10 @@ impl Staging for NoStaging {
         Err(io::Error::other("this replica does not accept snapshots"))
     }
 }
+
+pub(crate) fn storage_position(position: Position) -> longhaul_storage::records::Position {
+    longhaul_storage::records::Position {
+        term: position.term,
+        index: position.index,
+    }
+}

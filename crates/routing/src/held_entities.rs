@@ -99,7 +99,10 @@ impl Router {
             return None;
         }
         let hosted = self.partitions().all_hosted();
-        let mut led = hosted.iter().filter_map(|it| it.backlog(None)).peekable();
+        let mut led = hosted
+            .iter()
+            .filter_map(|it| it.diagnostics().backlog(None))
+            .peekable();
         led.peek()?;
         let held = led
             .flatten()

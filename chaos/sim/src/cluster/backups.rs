@@ -175,7 +175,7 @@ impl Simulation {
             let key = (id, leader.backup_state().applied);
             // A disk that has failed has no digest.
             if !self.samples.seen.contains_key(&key)
-                && let Ok(digest) = leader.state_digest()
+                && let Ok(digest) = leader.diagnostics().state_digest()
             {
                 self.samples.seen.insert(key, (digest, time));
             }

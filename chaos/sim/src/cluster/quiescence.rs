@@ -98,7 +98,7 @@ impl Simulation {
         let replicas = self
             .processes()
             .filter_map(|(number, process)| Some((number, process.partitions().hosted(id)?)));
-        let mut leaders = replicas.filter(|(_, partition)| partition.figures().leads);
+        let mut leaders = replicas.filter(|(_, partition)| partition.diagnostics().figures().leads);
         leaders.next()
     }
 
@@ -132,7 +132,7 @@ impl Simulation {
         for (_, process) in self.processes() {
             out += process.partitions().worker_streams().out();
             for partition in process.partitions().all_hosted() {
-                let figures = partition.figures();
+                let figures = partition.diagnostics().figures();
                 queued += figures.queued;
                 outboxes += figures.outboxes;
             }
@@ -189,7 +189,11 @@ impl Simulation {
                 .replicas_of(id)
                 .into_iter()
                 .map(|(node, applied, partition)| {
-                    Ok::<_, longhaul_engine::TableFault>((node, applied, partition.state_digest()?))
+                    Ok::<_, longhaul_engine::TableFault>((
+                        node,
+                        applied,
+                        partition.diagnostics().state_digest()?,
+                    ))
                 })
                 .collect();
             match replicas {

@@ -32,7 +32,7 @@ impl Simulation {
             let Some((host, backlog)) = self.world.leader(id).and_then(|leader| {
                 let host = self.hosts.iter().find(|it| it.id.0 == leader.node)?;
                 let partition = host.process()?.partitions().hosted(id)?;
-                Some((leader.node, partition.backlog(None)?))
+                Some((leader.node, partition.diagnostics().backlog(None)?))
             }) else {
                 has_leaders = false;
                 continue;

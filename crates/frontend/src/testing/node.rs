@@ -130,7 +130,7 @@ impl Node {
             .partitions
             .all_hosted()
             .into_iter()
-            .map(|it| it.state_digest());
+            .map(|it| it.diagnostics().state_digest());
         digests.map(|digest| digest.expect("memory")).collect()
     }
 

@@ -28,7 +28,12 @@ impl Labels {
     /// get the free labels first.
     pub fn count_running(&mut self, partitions: &Partitions) -> HashMap<CountedName, u64> {
         let hosted = partitions.all_hosted();
-        let mut all = Vec::from_iter(hosted.iter().filter_map(|it| it.running()).flatten());
+        let mut all = Vec::from_iter(
+            hosted
+                .iter()
+                .filter_map(|it| it.diagnostics().running())
+                .flatten(),
+        );
         all.retain(|it| self.exists(it.hub));
         all.sort_unstable_by_key(|it| std::cmp::Reverse(it.count));
         let mut counts = HashMap::new();

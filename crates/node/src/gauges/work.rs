@@ -86,7 +86,11 @@ impl WorkGauges {
     fn counted(&self) -> HashMap<HubId, Counted> {
         let mut hubs: HashMap<HubId, Counted> = HashMap::new();
         let led = self.partitions.all_hosted();
-        for row in led.iter().filter_map(|it| it.backlog(None)).flatten() {
+        for row in led
+            .iter()
+            .filter_map(|it| it.diagnostics().backlog(None))
+            .flatten()
+        {
             let hub = hubs.entry(row.hub).or_default();
             hub.by_version.add_backlog(&row);
             let of_kind = &mut hub.by_kind[row.kind as usize];
@@ -97,7 +101,7 @@ impl WorkGauges {
             let since = row.oldest.map(|(since, _)| since);
             of_kind.oldest = [of_kind.oldest, since].into_iter().flatten().min();
         }
-        for work in led.iter().flat_map(|it| it.recent_work(None)) {
+        for work in led.iter().flat_map(|it| it.diagnostics().recent_work(None)) {
             let hub = hubs.entry(work.hub).or_default();
             hub.by_version.add_recent(&work);
             hub.by_kind[work.kind as usize].recent += work.mean_out;

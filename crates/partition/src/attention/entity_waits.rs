@@ -12,7 +12,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_engine::attention::{Flag, Reason};
 use longhaul_types::{HubId, Timestamp};
 
-use crate::code_mismatches::HeldEntities;
+use crate::hold_policy::HeldEntities;
 
 /// A name of entities in a task hub.
 pub(super) type EntityName = (HubId, Arc<str>);

@@ -7,8 +7,8 @@ use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
 use longhaul_engine::{InstanceKey, InstanceView, TableFault, Tables};
 use longhaul_types::{HubId, Timestamp};
 
+use super::LeaderView;
 use super::entity_waits::{EntityName, UnacceptedEntities};
-use crate::leader::Leader;
 
 /// Number of instances in a page.
 const PAGE: usize = 512;
@@ -22,7 +22,7 @@ const UNREAD_PAGE: usize = 64;
 /// A visit of the instances that a selector selects, each once.
 #[derive(Debug)]
 pub(super) struct AttentionScan {
-    /// The leader's [generation](Leader::generation_of_flags) at the beginning.
+    /// The leader's [generation](LeaderView::generation_of_flags) at the beginning.
     generation: Option<(u64, u64)>,
     elected_at: Timestamp,
     stuck: StuckWork,
@@ -49,7 +49,7 @@ pub(super) struct AttentionScan {
 
 impl AttentionScan {
     pub(super) fn new(
-        leader: &Leader,
+        leader: &LeaderView<'_>,
         stuck: StuckWork,
         unaccepted: UnacceptedEntities,
         patience: Thresholds,
@@ -85,12 +85,12 @@ impl AttentionScan {
     }
 
     /// Returns whether the leader has known all flags from the beginning of the survey until now.
-    pub(super) fn is_complete(&self, leader: &Leader) -> bool {
+    pub(super) fn is_complete(&self, leader: &LeaderView<'_>) -> bool {
         self.generation.is_some() && self.generation == leader.generation_of_flags(self.hub)
     }
 
     /// Returns [`Selector::is_outdated`] for this leader.
-    pub(super) fn is_outdated(&self, leader: &Leader) -> bool {
+    pub(super) fn is_outdated(&self, leader: &LeaderView<'_>) -> bool {
         let changed = self
             .hub
             .and_then(|hub| leader.attention_scans.pauses_changed.get(&hub));
@@ -118,12 +118,12 @@ impl AttentionScan {
     /// Reads the records of instances that may have unread items, so that their flags are known.
     pub(super) fn read_records(
         &mut self,
-        leader: &Leader,
+        leader: &LeaderView<'_>,
         tables: &mut dyn Tables,
         keys: &[InstanceKey],
     ) -> Result<(), TableFault> {
         for key in keys {
-            let flag = self.stuck.flag_of_unread(&leader.dispatcher, tables, key)?;
+            let flag = self.stuck.flag_of_unread(leader.dispatcher, tables, key)?;
             self.unread_flags
                 .extend(flag.map(|flag| (key.clone(), flag)));
         }
@@ -131,7 +131,7 @@ impl AttentionScan {
     }
 
     /// Returns whether the selector selects an instance.
-    pub(super) fn selects(&self, leader: &Leader, view: &InstanceView) -> bool {
+    pub(super) fn selects(&self, leader: &LeaderView<'_>, view: &InstanceView) -> bool {
         let unknown_since = self.selector.unknown_since(self.elected_at);
         let may_still_match = || {
             let early = self.flag_of_work(leader, &view.key);
@@ -143,7 +143,7 @@ impl AttentionScan {
     }
 
     /// Returns why an instance needs attention. Reads no records.
-    pub(super) fn flag_of(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
+    pub(super) fn flag_of(&self, leader: &LeaderView<'_>, key: &InstanceKey) -> Option<Flag> {
         let flags = leader
             .symptoms
             .get(key)
@@ -160,8 +160,8 @@ impl AttentionScan {
 
     /// Returns the flag that the instance's own work items give, or else the entities that it waits for. An entity may have
     /// answered already if the instance's turn is stuck.
-    fn flag_of_work(&self, leader: &Leader, key: &InstanceKey) -> Option<Flag> {
-        let own = self.stuck.flag_of(&leader.dispatcher, key);
+    fn flag_of_work(&self, leader: &LeaderView<'_>, key: &InstanceKey) -> Option<Flag> {
+        let own = self.stuck.flag_of(leader.dispatcher, key);
         let own = own
             .into_iter()
             .chain(self.unread_flags.get(key).cloned())
@@ -172,7 +172,7 @@ impl AttentionScan {
     /// Calls `visit` for the selected instances of the next page. Returns whether there are more pages.
     pub(super) fn read_page(
         &mut self,
-        leader: &Leader,
+        leader: &LeaderView<'_>,
         mut visit: impl FnMut(InstanceKey, Flag),
     ) -> Result<bool, TableFault> {
         let mut room = PAGE;
@@ -197,13 +197,13 @@ impl AttentionScan {
     }
 
     /// Returns the next instances with unread items, and notes their flags.
-    fn next_unread(&mut self, leader: &Leader) -> Result<Vec<InstanceKey>, TableFault> {
+    fn next_unread(&mut self, leader: &LeaderView<'_>) -> Result<Vec<InstanceKey>, TableFault> {
         let Some(mut source) = self.unread.pop() else {
             return Ok(Vec::new());
         };
         let found = self
             .stuck
-            .list_unread(&leader.dispatcher, &mut source, UNREAD_PAGE)?;
+            .list_unread(leader.dispatcher, &mut source, UNREAD_PAGE)?;
         self.unread_listed += found.len();
         match found.last().cloned() {
             _ if source.is_done() => {}
@@ -220,7 +220,7 @@ impl AttentionScan {
 
     /// Returns up to `limit` instances of the current source, and moves to the next one if there are none. Returns `None` after
     /// the last one.
-    fn next_keys(&mut self, leader: &Leader, limit: usize) -> Option<Vec<InstanceKey>> {
+    fn next_keys(&mut self, leader: &LeaderView<'_>, limit: usize) -> Option<Vec<InstanceKey>> {
         if let Some(after) = self.symptoms.take() {
             let keys = Vec::from_iter(leader.symptoms.after(after.as_ref()).take(limit).cloned());
             self.symptoms = keys.last().cloned().map(Some);
@@ -235,7 +235,7 @@ impl AttentionScan {
         }
         let keys = self
             .stuck
-            .list(&leader.dispatcher, self.sources.last_mut()?, limit);
+            .list(leader.dispatcher, self.sources.last_mut()?, limit);
         if keys.is_empty() {
             self.sources.pop();
         }

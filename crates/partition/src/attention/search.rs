@@ -6,11 +6,11 @@ use longhaul_engine::query::TimePosition;
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 
+use super::LeaderView;
 use super::PAGE_PAUSE;
 use super::scan::AttentionScan;
+use crate::diagnostics::Diagnostics;
 use crate::errors::ReadError;
-use crate::leader::Leader;
-use crate::partition::Partition;
 
 /// How often a search checks whether the leader knows all flags.
 const UNKNOWN_FLAGS_POLL: Duration = Duration::from_millis(100);
@@ -21,7 +21,7 @@ const LISTED_MAX: usize = 2_000;
 /// Maximum number of instances that such a walk checks in a step, and its maximum number of steps for one page.
 const WALK: (usize, usize) = (512, 20);
 
-impl Partition {
+impl Diagnostics {
     /// Runs a search that selects instances by their flags.
     pub(crate) async fn search_flagged(
         &self,
@@ -85,7 +85,7 @@ impl Partition {
                 return Ok(());
             }
             while self.with_survey(wanted, &[], |_, _| ())?.is_none() {
-                self.shared.survey_wanted.notify_one();
+                self.scan_wanted().notify_one();
                 tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
             }
         }
@@ -102,7 +102,7 @@ impl Partition {
         };
         let mut keys = Vec::new();
         while keys.len() <= LISTED_MAX {
-            let read = self.shared.with_leader(|leader, _, _| {
+            let read = self.with_attention(|leader, _| {
                 let has_more = survey.read_page(leader, |key, _| keys.push(key))?;
                 Ok((
                     has_more,
@@ -124,17 +124,16 @@ impl Partition {
         &self,
         wanted: &InstanceSearch,
         keys: &[InstanceKey],
-        read: impl FnOnce(&Leader, AttentionScan) -> R,
+        read: impl FnOnce(&LeaderView<'_>, AttentionScan) -> R,
     ) -> Result<Option<R>, ReadError> {
-        let read = self.shared.with_leader(|leader, tables, _| {
+        let read = self.with_attention(|leader, tables| {
             let selected = (Some(wanted.hub), &wanted.attention);
-            self.shared
-                .survey_of((leader, tables), selected, keys, |leader, survey| {
-                    if survey.is_outdated(leader) {
-                        return Err(ReadError::Outdated);
-                    }
-                    Ok(survey.is_complete(leader).then(|| read(leader, survey)))
-                })
+            self.survey_of((leader, tables), selected, keys, |leader, survey| {
+                if survey.is_outdated(leader) {
+                    return Err(ReadError::Outdated);
+                }
+                Ok(survey.is_complete(leader).then(|| read(leader, survey)))
+            })
         });
         read.ok_or_else(|| self.not_leading())?
     }

@@ -4,15 +4,19 @@ use std::ops::Range;
 
 use futures::StreamExt;
 use futures::future::join_all;
-use longhaul_dispatch::{Capabilities, Filters, NameFilter, StreamSpec};
+use longhaul_dispatch::{Capabilities, Filters, NameFilter, StreamSpec, Thresholds};
 use longhaul_engine::attention::Reason;
+use longhaul_engine::attention::Selector;
 use longhaul_engine::attention::Term;
 use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
 use longhaul_limiter::{Change, Definition, Pause};
 
+use super::counts::REUSE_MAX;
+use super::job::EXAMINE_INTERVAL;
 use super::*;
 use crate::Config;
+use crate::errors::ReadError;
 use crate::testing::{HUB, Node, key};
 
 /// Starts instances that no worker accepts, and waits until they need attention.
@@ -26,7 +30,12 @@ async fn start_unaccepted(node: &Node, numbers: Range<u64>) {
 
 /// Returns the number of instances that need attention, and whether it is partial.
 async fn count(node: &Node) -> (u64, bool) {
-    let summary = node.partition().attention(None).await.expect("it leads");
+    let summary = node
+        .partition()
+        .diagnostics()
+        .attention(None)
+        .await
+        .expect("it leads");
     let total = summary.reasons.values().map(|names| names.total).sum();
     (total, summary.is_partial)
 }
@@ -43,6 +52,7 @@ async fn list(node: &Node, selector: Selector) -> Result<usize, ReadError> {
     };
     let partition = node.partition();
     let page = partition
+        .diagnostics()
         .search(wanted, Direction::Backwards, None, 5_000)
         .await?;
     Ok(page.found.len())
@@ -270,7 +280,11 @@ async fn the_callers_of_an_entity_need_attention_while_no_worker_has_it() {
     start_unaccepted(&node, 0..0).await;
     assert_eq!(count(&node).await, (600, false));
     assert!(matches!(list(&node, Selector::default()).await, Ok(600)));
-    let flags = node.partition().flags(&[key("post-0")]).expect("it leads");
+    let flags = node
+        .partition()
+        .diagnostics()
+        .flags(&[key("post-0")])
+        .expect("it leads");
     let flag = flags[0].as_ref().expect("flagged");
     assert_eq!((flag.reason, &*flag.name), (Reason::NoWorker, "ledger"));
 

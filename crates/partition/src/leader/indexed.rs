@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::alarms::AlarmCursors;
 use super::{Leader, Notifications};
-use crate::attention::pause_after;
+use crate::attention::{LeaderView, pause_after};
 use crate::config::Config;
 
 /// Maximum number of rows that the windows read while the partition is locked once.
@@ -140,8 +140,22 @@ impl Leader {
     }
 
     /// Returns whether some instances may lack their signs for attention.
-    pub(crate) fn lacks_signs(&self) -> bool {
+    fn lacks_signs(&self) -> bool {
         self.symptoms.has_skipped() || !self.indexed.marks.is_empty()
+    }
+
+    /// Returns the parts of its state that attention scans use.
+    pub(crate) fn attention_view(&mut self) -> LeaderView<'_> {
+        LeaderView {
+            term: self.term,
+            is_reading_work: self.unread.is_some() || self.read_early.is_some(),
+            is_withholding: self.is_withholding(),
+            has_unread_marks: !self.indexed.marks.is_empty(),
+            dispatcher: &self.dispatcher,
+            definitions: &self.definitions,
+            symptoms: &mut self.symptoms,
+            attention_scans: &mut self.attention_scans,
+        }
     }
 
     pub(super) fn has_marks_to_read(&self) -> bool {

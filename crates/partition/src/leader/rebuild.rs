@@ -144,11 +144,6 @@ impl Leader {
         self.unread.is_some() || self.has_marks_to_read()
     }
 
-    /// Returns whether some work from before this leadership is neither in memory nor in the index yet, or some signs are being read.
-    pub(crate) fn is_reading(&self) -> bool {
-        self.has_next_page() || self.read_early.is_some()
-    }
-
     /// Returns whether unwritten alarms are not read yet. No alarm is due meanwhile, because one of these may be earlier.
     pub(super) fn is_reading_unwritten(&self) -> bool {
         self.unread.is_some()

@@ -156,7 +156,7 @@ fn new_leader(tables: &mut PartitionTables, now: Now) -> Leader {
 fn read_page(leader: &mut Leader, tables: &mut PartitionTables, now: Now) -> bool {
     let read = leader.read_next_page(tables, 2, now, &mut Notifications::default());
     read.expect("readable");
-    leader.is_reading()
+    leader.attention_view().is_reading()
 }
 
 /// Applies a command, and lets the leader follow it.

@@ -83,7 +83,7 @@ async fn a_start_that_is_offered_by_a_clock_that_is_set_back_happens_in_its_time
     let created = partition.propose(creation_for("a", Some(start)));
     created.await.expect("committed");
     node.clock.set_ahead(100);
-    until(|| node.partition().figures().queued == 1).await;
+    until(|| node.partition().diagnostics().figures().queued == 1).await;
     node.clock.set_ahead(0);
     let mut stream = node.stream(1);
     assert!(node.clock.now() < start);
@@ -186,9 +186,17 @@ async fn a_turn_whose_caller_gave_up_is_leased_again_when_the_stream_is_lost() {
         committing
     };
     drop(first);
-    assert_eq!(partition.figures().queued, 0, "it is being committed");
+    assert_eq!(
+        partition.diagnostics().figures().queued,
+        0,
+        "it is being committed"
+    );
     drop(committing);
-    assert_eq!(partition.figures().queued, 1, "its outcome is unknown");
+    assert_eq!(
+        partition.diagnostics().figures().queued,
+        1,
+        "its outcome is unknown"
+    );
     let mut second = node.stream(1);
     let again = claim(&node, &mut second).await;
     node.stall(false);
@@ -233,11 +241,12 @@ async fn an_item_that_no_worker_completes_is_parked_and_counted() {
         let id = claim(&node, &mut stream).await;
         partition.abandon(id, AbandonDelay::Backoff);
         let since = tokio::time::Instant::now();
-        until(|| partition.figures().queued == 1 || since.elapsed().as_secs() >= 55).await;
+        until(|| partition.diagnostics().figures().queued == 1 || since.elapsed().as_secs() >= 55)
+            .await;
         waits.push(since.elapsed().as_secs());
     }
     assert_eq!(waits, [1, 2, 55, 55]);
-    assert_eq!(partition.figures().parked, [1, 0, 0]);
+    assert_eq!(partition.diagnostics().figures().parked, [1, 0, 0]);
 }
 
 fn raised(id: &str) -> Command {
@@ -418,7 +427,7 @@ async fn late_timers_and_late_answers_are_counted() {
     let mut stream = node.stream(1);
     let id = claim(&node, &mut stream).await;
     let lease = partition.turn_lease(id).expect("leased");
-    let fire_at = partition.shared.clock.now() + Duration::from_secs(5);
+    let fire_at = partition.shared.node.clock.now() + Duration::from_secs(5);
     let action = Action::CreateTimer { fire_at };
     let answer = TurnResponse {
         actions: vec![Decided { id: 1, action }],
@@ -432,7 +441,7 @@ async fn late_timers_and_late_answers_are_counted() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let rejected = partition.reject_stale(HUB, WorkKind::Orchestration).await;
     rejected.expect("this replica leads");
-    let stats = partition.take_stats().expect("it leads");
+    let stats = partition.diagnostics().take_stats().expect("it leads");
     let hub = &stats.hubs[&HUB];
     assert_eq!(hub.timers.count(), 1);
     assert!(hub.timers.quantile(1.0) < Some(Duration::from_secs(1)));

@@ -96,7 +96,7 @@ async fn an_idle_or_sealed_partition_is_raised_and_otherwise_stays_as_it_is() {
             };
             let leader = &cluster.members[cluster.leader(&[0, 1, 2]).await];
             assert_eq!(state(leader), expected);
-            assert_eq!(leader.partition().figures().queued, 3);
+            assert_eq!(leader.partition().diagnostics().figures().queued, 3);
             cluster.converge(&[0, 1, 2]).await;
             cluster.stop().await;
         }
@@ -108,7 +108,7 @@ async fn nothing_is_served_before_the_raise_is_committed() {
     let stores = [old_store(FeatureLevel::V0_4, 1, Seal::Open)];
     let cluster = Cluster::start_on(stores, config()).await;
     let (member, partition) = (&cluster.members[0], cluster.members[0].partition());
-    let mut elected = partition.group.leadership();
+    let mut elected = partition.group().leadership();
     drop(elected.wait_for(|it| it.is_leader).await.expect("it runs"));
     member.stalled.send_replace(true);
     let mut stream = stream(member);
@@ -135,16 +135,20 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
     };
     cluster.leader(&[0]).await;
     let member = &mut cluster.members[0];
-    until(|| is_within_window(member) || member.partition().figures().queued >= 100).await;
+    until(|| is_within_window(member) || member.partition().diagnostics().figures().queued >= 100)
+        .await;
     member.partition().checkpoint().await.expect("it runs");
     assert!(!is_within_window(member), "the index is being built");
     member.crash().await;
 
     cluster.leader(&[0]).await;
     let (member, partition) = (&cluster.members[0], cluster.members[0].partition());
-    assert!(partition.figures().queued >= 100, "the build resumes");
+    assert!(
+        partition.diagnostics().figures().queued >= 100,
+        "the build resumes"
+    );
     until(|| is_within_window(member)).await;
-    assert_eq!(partition.figures().queued, BACKLOG as u64);
+    assert_eq!(partition.diagnostics().figures().queued, BACKLOG as u64);
     let (mut stream, mut ended) = (stream(member), BTreeSet::new());
     for _ in 0..BACKLOG {
         let claimed = stream.next().await.expect("nothing drains");
@@ -166,7 +170,10 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
         completed.expect("committed");
     }
     assert!(stream.next().now_or_never().is_none());
-    partition.state_digest().expect("the indexes are right");
+    partition
+        .diagnostics()
+        .state_digest()
+        .expect("the indexes are right");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,7 @@
 //! The job of a replica for task queues. It sleeps while there are none.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
@@ -10,41 +11,45 @@ use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
 use longhaul_engine::{Command, Reply};
+use longhaul_types::HubId;
+use tokio::sync::Notify;
 
 use super::session::SessionJob;
-use crate::errors::ProposeError;
+use crate::errors::{ProposeError, ReadError};
 use crate::partition::Partition;
 
 /// Pause before the failure of an activity is proposed again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Follows the definitions, lets time pass for gates and limiters, and runs sessions and failures. Never returns.
-pub(crate) async fn run(partition: Partition) {
+pub(crate) async fn run(partition: Partition, changed: Arc<Notify>) {
     let shared = &partition.shared;
-    let mut definitions = shared.task_queues.definitions.subscribe();
+    let mut definitions = shared.node.task_queues.definitions.subscribe();
     let mut running = FuturesUnordered::new();
     loop {
         definitions.mark_unchanged();
-        let streams = shared.worker_streams.upgrade();
+        let streams = shared.node.worker_streams.upgrade();
         let has_workers = |hub, kind, class: &_| {
             streams
                 .as_ref()
                 .is_some_and(|it| it.has_native(hub, kind, class))
         };
         let tended = shared.with_leader(|leader, tables, notifications| {
-            leader.define(shared.task_queues.all(), notifications);
+            leader.define(shared.node.task_queues.all(), notifications);
             leader.find_holders(tables)?;
-            leader
-                .dispatcher
-                .tend_task_queues(tables, shared.config.rebuild_page, has_workers)?;
+            leader.dispatcher.tend_task_queues(
+                tables,
+                shared.node.config.rebuild_page,
+                has_workers,
+            )?;
             let QueueWork {
                 sessions,
                 failures,
                 searches,
             } = leader
                 .dispatcher
-                .take_queue_work(shared.config.rebuild_page);
-            shared.task_queues.ask_for_searches(searches);
+                .take_queue_work(shared.node.config.rebuild_page);
+            shared.node.task_queues.ask_for_searches(searches);
             leader.next_tending = leader.limiters.tick();
             leader.sort(tables, notifications)?;
             notifications.task_queues = false;
@@ -78,7 +83,7 @@ pub(crate) async fn run(partition: Partition) {
             biased;
             () = others => {}
             _ = definitions.changed() => {}
-            () = shared.task_queues_changed.notified() => {}
+            () = changed.notified() => {}
             () = due => {}
         }
     }
@@ -153,4 +158,21 @@ async fn fail(
         dispatcher.count_queue_failure(key.hub, &queue, cause);
         Ok(())
     });
+}
+
+impl Partition {
+    /// Waits until this leader follows a revision of a hub's task queues, or a later one.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn confirm_queues(&self, hub: HubId, revision: u64) -> Result<(), ReadError> {
+        let task_queues = &self.shared.node.task_queues;
+        task_queues.wait_for(hub, revision).await;
+        self.barrier().await?;
+        let defined = self.shared.with_leader(|leader, _, notifications| {
+            leader.define(task_queues.all(), notifications);
+            Ok(())
+        });
+        defined.ok_or_else(|| self.not_leading())
+    }
 }

@@ -48,7 +48,7 @@ impl SessionJob {
             if self.until_all_is_counted().await.is_none() {
                 return;
             }
-            let transport = self.partition.shared.task_queues.transport.get();
+            let transport = self.partition.shared.node.task_queues.transport.get();
             // Without this, a deposed leader could tell a new limiter that the partition holds nothing.
             let is_confirmed = limiter == 0 || self.partition.barrier().await.is_ok();
             let next = match transport.filter(|_| is_confirmed) {

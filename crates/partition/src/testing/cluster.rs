@@ -176,6 +176,7 @@ impl Cluster {
             .map(|at| {
                 self.members[*at]
                     .partition()
+                    .diagnostics()
                     .state_digest()
                     .expect("memory")
             })

@@ -8,9 +8,9 @@ use longhaul_types::HubId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::clocks::{Hub, TimeSkipping};
 use super::hub_clock::{JUMPS_MAX, Notice};
 use super::scan::{DueTimer, with_survey};
-use super::{Hub, TimeSkipping};
 use crate::errors::ProposeError;
 use crate::partition::Partition;
 use crate::partitions::{Partitions, WeakPartitions};
@@ -151,7 +151,7 @@ fn fire(partitions: &[Partition], timers: &[DueTimer]) -> Outcome {
     };
     let (caller, outcome) = oneshot::channel();
     // If the queue rejects the command, it drops the caller.
-    let queue = &partitions[first.partition].shared.queue;
+    let queue = &partitions[first.partition].handles.queue;
     drop(queue.push(command, Some(caller)));
     outcome
 }

@@ -154,7 +154,7 @@ impl Scanner<'_> {
                 };
                 if let Err(fault) = read {
                     let shared = &self.partitions[index].shared;
-                    (shared.on_fault)(shared.id, fault);
+                    shared.report(fault);
                     reader.block(Obstacle::Partition);
                     return reader.survey;
                 }

@@ -84,7 +84,7 @@ impl Call for Summarize {
     type Message = u32;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.attention(self.0).await?)
+        Ok(leader.partition.diagnostics().attention(self.0).await?)
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {
@@ -119,7 +119,7 @@ impl Call for ReadFlags {
     type Message = request::Flags;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let flags = leader.partition.flags(&self.keys)?;
+        let flags = leader.partition.diagnostics().flags(&self.keys)?;
         Ok(self
             .keys
             .into_iter()

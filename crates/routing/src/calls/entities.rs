@@ -73,7 +73,11 @@ impl Call for Entity {
     type Message = request::Entity;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.entity(&self.key, self.transient).await?)
+        Ok(leader
+            .partition
+            .diagnostics()
+            .entity(&self.key, self.transient)
+            .await?)
     }
 
     fn encode(&self) -> Request {
@@ -118,7 +122,11 @@ impl Call for QueryEntities {
             after,
             limit,
         } = self;
-        Ok(leader.partition.query_entities(query, after, limit).await?)
+        Ok(leader
+            .partition
+            .diagnostics()
+            .query_entities(query, after, limit)
+            .await?)
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {

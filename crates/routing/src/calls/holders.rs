@@ -78,6 +78,7 @@ impl Call for ListHolders {
     async fn perform(self, leader: &Leader<'_>) -> Result<Holders, Failure> {
         Ok(leader
             .partition
+            .diagnostics()
             .holders((self.hub, &self.scope, self.need), self.limit)?)
     }
 
@@ -162,7 +163,10 @@ impl Call for ListLeased {
     type Message = wire::ListLeased;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Holders, Failure> {
-        Ok(leader.partition.leased_to(&self.stream, self.limit)?)
+        Ok(leader
+            .partition
+            .diagnostics()
+            .leased_to(&self.stream, self.limit)?)
     }
 
     fn join(&self, lower: Holders, upper: Holders) -> Holders {

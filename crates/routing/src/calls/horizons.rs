@@ -44,7 +44,7 @@ impl Call for ReadHorizon {
     type Message = request::ReadHorizon;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(vec![leader.partition.horizon().await?])
+        Ok(vec![leader.partition.diagnostics().horizon().await?])
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {

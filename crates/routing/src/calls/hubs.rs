@@ -48,7 +48,7 @@ impl Call for Count {
     type Message = u32;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.count(self.0).await?)
+        Ok(leader.partition.diagnostics().count(self.0).await?)
     }
 
     fn join(&self, mut lower: Self::Reply, upper: Self::Reply) -> Self::Reply {

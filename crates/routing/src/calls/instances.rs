@@ -171,7 +171,7 @@ impl Call for Inspect {
     type Message = stored::InstanceKey;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.inspect(&self.0).await?)
+        Ok(leader.partition.diagnostics().inspect(&self.0).await?)
     }
 
     fn encode(&self) -> Request {

@@ -29,7 +29,7 @@ impl Call for ReadLastErrors {
     type Message = request::Flags;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.last_errors(self.0).await?)
+        Ok(leader.partition.diagnostics().last_errors(self.0).await?)
     }
 
     fn for_half(&self, half: HashRange) -> Self {

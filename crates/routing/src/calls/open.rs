@@ -38,7 +38,11 @@ impl Call for CountOpen {
     type Message = request::CountOpen;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        Ok(leader.partition.count_open(self.hub, self.name).await?)
+        Ok(leader
+            .partition
+            .diagnostics()
+            .count_open(self.hub, self.name)
+            .await?)
     }
 
     fn join(&self, lower: Self::Reply, upper: Self::Reply) -> Self::Reply {

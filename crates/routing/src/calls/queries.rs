@@ -86,9 +86,11 @@ impl Call for QueryInstances {
     type Message = request::QueryInstances;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let found = leader
-            .partition
-            .query_instances(self.filter, self.after, self.limit);
+        let found =
+            leader
+                .partition
+                .diagnostics()
+                .query_instances(self.filter, self.after, self.limit);
         Ok(found.await?)
     }
 
@@ -151,6 +153,7 @@ impl Call for QueryEnded {
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
         let found = leader
             .partition
+            .diagnostics()
             .query_ended(self.filter, self.after, self.limit);
         Ok(found.await?)
     }
@@ -206,9 +209,12 @@ impl Call for Search {
     type Message = (request::Browse, Order);
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let found = leader
-            .partition
-            .search(self.search, self.direction, self.beyond, self.limit);
+        let found = leader.partition.diagnostics().search(
+            self.search,
+            self.direction,
+            self.beyond,
+            self.limit,
+        );
         Ok(found.await?)
     }
 

@@ -194,6 +194,7 @@ impl Call for ListTenants {
         let mut tenants = Vec::from_iter(
             leader
                 .partition
+                .diagnostics()
                 .tenants(HubId(hub), &queue, only.as_deref())
                 .await?,
         );

@@ -123,13 +123,13 @@ async fn a_result_and_its_turn_are_one_entry() {
     let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
     waiting.node.stall(false);
     let partition = waiting.partition.clone();
-    let before = partition.group.last_written();
+    let before = partition.group().last_written();
     let completed = begun(partition.complete_activity(activity, result()).boxed());
     let turn = waiting.next().await.expect("the turn is early");
     answered(&partition, turn).await.expect("committed");
     completed.await.expect("committed");
     assert_eq!(waiting.later_events().await, 3);
-    assert_eq!(partition.group.last_written() - before, 1);
+    assert_eq!(partition.group().last_written() - before, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -160,7 +160,7 @@ async fn a_turn_waits_for_the_commit_if_an_earlier_command_may_reach_the_instanc
 async fn commands_reach_the_log_while_it_syncs_earlier_ones() {
     let (waiting, _) = Waiting::for_activity(Config::default()).await;
     let partition = &waiting.partition;
-    let before = partition.group.last_written();
+    let before = partition.group().last_written();
     for number in 0..10 {
         drop(begun(
             partition
@@ -172,7 +172,7 @@ async fn commands_reach_the_log_while_it_syncs_earlier_ones() {
     }
     assert_eq!(partition.shared.core.lock().calls.len(), 10);
     waiting.node.stall(false);
-    until(|| partition.group.last_written() - before == 10).await;
+    until(|| partition.group().last_written() - before == 10).await;
 }
 
 /// Proposes to suspend the instance, and then the result of its activity, whose early turn is therefore stale.
@@ -335,7 +335,7 @@ async fn the_message_of_an_early_turn_is_committed_although_the_turn_is_held() {
     waiting.node.stall(false);
     completed.await.expect("committed");
     assert_eq!(waiting.next().await, None, "this stream has refused it");
-    assert_eq!(partition.figures().held, [1, 0, 0]);
+    assert_eq!(partition.diagnostics().figures().held, [1, 0, 0]);
     assert_eq!(waiting.later_events().await, 0);
 
     waiting.stream = waiting.node.stream(1);

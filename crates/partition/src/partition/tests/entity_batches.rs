@@ -132,7 +132,7 @@ impl Stage {
     }
 
     async fn record(&self) -> crate::Recorded {
-        let inspection = self.partition().inspect(&key(ENTITY)).await;
+        let inspection = self.partition().diagnostics().inspect(&key(ENTITY)).await;
         inspection.expect("it leads").expect("it exists").record
     }
 
@@ -169,7 +169,11 @@ async fn a_rejected_signal_is_dropped_and_counted_only_once_an_operator_gives_up
     assert_eq!(stage.record().await.failures.dropped, None);
     stage.give_up();
     assert_eq!(stage.work_off().await, ["large"]);
-    let stats = stage.partition().take_stats().expect("it leads");
+    let stats = stage
+        .partition()
+        .diagnostics()
+        .take_stats()
+        .expect("it leads");
     let counted = &stats.failing[&(HUB, WorkKind::Entity, "chat".into())];
     assert_eq!((counted.count, counted.dropped), (1, 1));
     stage.restart().await;

@@ -1,5 +1,7 @@
 //! Tests that work on many large records holds the partition's lock for a few of them at a time, and reaches all of them.
 
+use longhaul_dispatch::report;
+use longhaul_engine::TableFault;
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::{EndedFilter, Span, StatusSet};
 use longhaul_engine::{Now, ReadBudget};
@@ -93,14 +95,14 @@ async fn a_new_leader_reads_them_in_small_pages_and_each_once() {
     while leader_step(&partition, |leader, tables, notifications| {
         leader.read_next_page(
             tables,
-            shared.config.rebuild_page,
+            shared.node.config.rebuild_page,
             shared.now(),
             notifications,
         )?;
-        Ok(leader.is_reading())
+        Ok(leader.attention_view().is_reading())
     }) {}
     assert_eq!(queued(&partition), INSTANCES);
-    let running = partition.running().expect("it leads");
+    let running = partition.diagnostics().running().expect("it leads");
     let running = Vec::from_iter(running.iter().map(|it| (it.name.as_deref(), it.count)));
     assert_eq!(running, [(Some("A"), INSTANCES as u64)]);
     let stored: usize = stored.iter().map(|(_, row)| row.len()).sum();
@@ -173,7 +175,7 @@ async fn their_histories_are_examined_in_steps() {
     })
     .await;
     let partition = node.partition();
-    within_budget(&partition, || partition.flags(&[])).expect("it leads");
+    within_budget(&partition, || partition.diagnostics().flags(&[])).expect("it leads");
 }
 
 #[tokio::test(start_paused = true)]
@@ -205,7 +207,14 @@ async fn one_command_deletes_only_a_few_of_them_if_it_reads_their_payloads() {
                     .expect("purged"),
             ),
         }
-        assert!(partition.count(HUB).await.expect("it leads").is_empty());
+        assert!(
+            partition
+                .diagnostics()
+                .count(HUB)
+                .await
+                .expect("it leads")
+                .is_empty()
+        );
         let entries = applied().expect("applied").index - before;
         let entries_min = (INSTANCES * INPUT_BYTES) as u64 / STEP_BYTES_MAX;
         if removes_hub || purges_blobs {

@@ -251,7 +251,11 @@ async fn the_timers_of_an_execution_leave_memory_when_it_ends() {
         if let Some(actions) = turn {
             answer_turn(&node, actions).await;
         }
-        assert_eq!(node.partition().figures().timers, left, "{case}");
+        assert_eq!(
+            node.partition().diagnostics().figures().timers,
+            left,
+            "{case}"
+        );
     }
 }
 
@@ -267,7 +271,7 @@ async fn a_start_that_is_postponed_again_and_again_has_one_alarm() {
         }
         node.partition().propose(command).await.expect("committed");
     }
-    assert_eq!(node.partition().figures().timers, 1);
+    assert_eq!(node.partition().diagnostics().figures().timers, 1);
     claim(&node, &mut node.stream(1)).await;
     assert_eq!(node.clock.now().since(first).as_secs(), 300);
 }
@@ -278,7 +282,7 @@ async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
     let (partition, mut stream) = (node.partition(), node.stream(1));
     let written_alarms = async || {
         partition.checkpoint().await.expect("written");
-        partition.figures().timers
+        partition.diagnostics().figures().timers
     };
     for (request, state, alarms) in [
         ("set", Some("1"), 0),
@@ -364,7 +368,11 @@ async fn turns_that_schedule_activities_of_ever_more_names_are_rejected_until_so
     }
     assert!(is_accepted(&node, (0..300).map(activity)).await);
     assert!(!is_accepted(&node, [activity(300)]).await);
-    let inspection = partition.inspect(&key("one")).await.expect("it leads");
+    let inspection = partition
+        .diagnostics()
+        .inspect(&key("one"))
+        .await
+        .expect("it leads");
     let reason = inspection.and_then(|it| it.work?.abandon_reason);
     assert!(reason.is_some_and(|it| it.contains("keep ids out of them")));
     assert!(is_accepted(&node, []).await);

@@ -223,7 +223,7 @@ async fn after_an_advance_timers_use_the_hub_time_and_scheduled_signals_the_real
     let decide = |now: Timestamp| vec![timer(now + 5 * SECOND), signal(Some(now + 9 * SECOND))];
     let (_, now) = node.turn(&mut stream, decide).await;
     assert!(now.since(node.clock.now()) > 719 * HOUR);
-    let inspection = node.partition().inspect(&key("a")).await;
+    let inspection = node.partition().diagnostics().inspect(&key("a")).await;
     let awaited = inspection.expect("it leads").expect("it exists").awaited;
     let is_soon = |at: Timestamp| at <= node.clock.now() + 5 * SECOND;
     assert!(matches!(awaited[..], [crate::Awaited::Timer { fire_at, .. }] if is_soon(fire_at)));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use longhaul_dispatch::report;
 use longhaul_dispatch::{HostedPartition, ItemLocation, Thresholds};
 use longhaul_engine::Status;
 use longhaul_engine::attention::{Reason, Selector, Term};
@@ -129,9 +130,14 @@ async fn attention(node: &Node, reason: Reason) -> (u64, bool, usize) {
     };
     let partition = node.partition();
     let page = partition
+        .diagnostics()
         .search(wanted, Direction::Backwards, None, 5_000)
         .await;
-    let summary = partition.attention(None).await.expect("it leads");
+    let summary = partition
+        .diagnostics()
+        .attention(None)
+        .await
+        .expect("it leads");
     let total = summary.reasons.get(&(HUB, reason)).map_or(0, |it| it.total);
     (total, summary.is_partial, page.expect("listed").found.len())
 }
@@ -145,7 +151,11 @@ async fn a_backlog_leaves_memory_and_is_served_oldest_first_by_each_leader() {
         if number % 20 == 0 {
             checkpoint().await;
             elect_again(&node);
-            let backlog = node.partition().backlog(None).expect("it leads");
+            let backlog = node
+                .partition()
+                .diagnostics()
+                .backlog(None)
+                .expect("it leads");
             assert_eq!(
                 (in_memory(&node).0, backlog[0].queued),
                 (WINDOW, 60 - number as u64)
@@ -163,6 +173,7 @@ async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
     create_many(&node, 200).await;
     let (partition, last) = (node.partition(), key(&id(199)));
     let inspection = partition
+        .diagnostics()
         .inspect(&last)
         .await
         .expect("it leads")
@@ -179,7 +190,7 @@ async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
 
     pass(Thresholds::default().waiting).await;
     assert_eq!(attention(&node, Reason::NoWorker).await, (200, false, 200));
-    let flags = partition.flags(&[last]).expect("it leads");
+    let flags = partition.diagnostics().flags(&[last]).expect("it leads");
     assert_eq!(
         flags[0].as_ref().map(|it| it.reason),
         Some(Reason::NoWorker)
@@ -219,7 +230,10 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
     answer(&node, &mut stream, timers.collect()).await;
     checkpoint().await;
     assert_eq!(
-        (in_memory(&node).1, node.partition().figures().timers),
+        (
+            in_memory(&node).1,
+            node.partition().diagnostics().figures().timers
+        ),
         (0, 300)
     );
     for nth in 0..300 {
@@ -310,14 +324,20 @@ async fn scheduled_starts_that_no_worker_takes_do_not_stay_in_memory() {
     }
     checkpoint().await;
     assert_eq!(
-        (in_memory(&node), node.partition().figures().queued),
+        (
+            in_memory(&node),
+            node.partition().diagnostics().figures().queued
+        ),
         ((0, 0), 0)
     );
     pass(start.since(node.clock.now()) + SECOND / 10).await;
-    assert_eq!(node.partition().figures().queued, 50);
+    assert_eq!(node.partition().diagnostics().figures().queued, 50);
     checkpoint().await;
     assert_eq!(
-        (in_memory(&node), node.partition().figures().queued),
+        (
+            in_memory(&node),
+            node.partition().diagnostics().figures().queued
+        ),
         ((WINDOW, 0), 50)
     );
     let mut stream = node.stream(1);
@@ -434,6 +454,7 @@ async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
         checkpoint().await;
         let tenants = node
             .partition()
+            .diagnostics()
             .tenants(HUB, "default", None)
             .await
             .expect("it leads");
@@ -444,10 +465,15 @@ async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
             BTreeMap::from_iter(tenants),
             [("a", (49, 1)), ("b", (48, 2)), ("c", (1, 0))].into()
         );
-        let figures = node.partition().task_queue_figures(None).expect("it leads");
+        let figures = node
+            .partition()
+            .diagnostics()
+            .task_queue_figures(None)
+            .expect("it leads");
         assert_eq!(figures.queues[&(HUB, "default".into())].waiting, 98);
         let inspection = node
             .partition()
+            .diagnostics()
             .inspect(&key(&id(99)))
             .await
             .expect("it leads");
@@ -500,7 +526,7 @@ async fn items_that_workers_give_back_neither_fill_the_memory_nor_hide_the_other
     for _ in 0..300 {
         partition.abandon(claim(&node, &mut stream).await, AbandonDelay::Backoff);
     }
-    let backlog = partition.backlog(None).expect("it leads");
+    let backlog = partition.diagnostics().backlog(None).expect("it leads");
     assert_eq!((backlog[0].delayed, backlog[0].queued), (64, 236));
     let mut completed = std::collections::BTreeSet::new();
     for _ in 0..300 {
@@ -520,7 +546,10 @@ async fn given_back_items_return_although_all_rows_fit_and_no_checkpoint_follows
     for _ in 0..100 {
         partition.abandon(claim(&node, &mut stream).await, AbandonDelay::Backoff);
     }
-    assert_eq!(partition.backlog(None).expect("it leads")[0].delayed, 64);
+    assert_eq!(
+        partition.diagnostics().backlog(None).expect("it leads")[0].delayed,
+        64
+    );
     drop(stream);
     // Completions would cause a checkpoint.
     let mut other = node.stream(100);

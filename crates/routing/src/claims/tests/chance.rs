@@ -206,7 +206,10 @@ impl Run {
         }
         until(|| nodes.iter().all(|it| it.is_linked())).await;
         let is_served = || {
-            let queued: u64 = nodes.iter().map(|it| it.partition().figures().queued).sum();
+            let queued: u64 = nodes
+                .iter()
+                .map(|it| it.partition().diagnostics().figures().queued)
+                .sum();
             // Each completed turn has scheduled an activity, which no worker accepts.
             queued == self.done.len() as u64
                 || self.workers.iter().all(|it| !it.hands.lock().is_empty())

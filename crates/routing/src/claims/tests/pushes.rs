@@ -62,7 +62,10 @@ async fn an_item_goes_back_if_its_slot_was_filled_meanwhile() {
         let turn = next(&mut stream).await;
         world.node(TWO).create("b").await;
         exchange().await;
-        assert_eq!(world.node(TWO).partition().figures().queued, 1);
+        assert_eq!(
+            world.node(TWO).partition().diagnostics().figures().queued,
+            1
+        );
         assert_eq!(world.node(ONE).out(), 1);
         world.node(first).answer_turn(&turn).await;
         let items = [next(&mut stream).await, next(&mut stream).await];
@@ -140,7 +143,11 @@ async fn a_stopping_node_returns_an_activity_that_a_closed_stream_had_claimed() 
             .await
             .is_err()
     );
-    assert_eq!(world.node(TWO).partition().figures().queued, 0, "leased");
+    assert_eq!(
+        world.node(TWO).partition().diagnostics().figures().queued,
+        0,
+        "leased"
+    );
     drop(claiming);
     world.node(TWO).handler.held.send_replace(false);
     expect_activity_elsewhere(&world).await;

@@ -34,7 +34,12 @@ async fn start() -> World {
 
 /// Returns the number of items that the task queue has counted as dispatched.
 fn dispatched(world: &World) -> u64 {
-    let stats = world.node(TWO).partition().take_stats().expect("it leads");
+    let stats = world
+        .node(TWO)
+        .partition()
+        .diagnostics()
+        .take_stats()
+        .expect("it leads");
     stats.queues.values().map(|it| it.dispatched.count()).sum()
 }
 

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    Backlog, BlockedWork, Class, DispatchStats, Dispatcher, ItemLocation, ItemStatus, RecentWork,
-    WorkKind, WorkerStreams, report,
+    BlockedWork, Class, Dispatcher, ItemLocation, ItemStatus, WorkKind, WorkerStreams, report,
 };
 use longhaul_engine::batch::take_batch_up_to;
 use longhaul_engine::entity::{Failures, Scheduled};
@@ -22,10 +21,10 @@ use longhaul_engine::seal::Seal;
 use longhaul_engine::{
     Entity, InstanceKey, LateEvents, Now, ReadBudget, Status, TableFault, Tables,
 };
-use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
+use longhaul_types::{ExecutionId, InstanceId, NodeId, Timestamp};
 
+use super::Diagnostics;
 use crate::errors::ReadError;
-use crate::partition::Partition;
 
 /// Maximum number of entries in [`Inspection::awaited`].
 pub const AWAITED_MAX: usize = 200;
@@ -141,7 +140,7 @@ pub enum Awaited {
     },
 }
 
-impl Partition {
+impl Diagnostics {
     /// Returns information about an instance or entity, including everything acknowledged before the call. Returns
     /// `None` if it does not exist.
     ///
@@ -149,16 +148,16 @@ impl Partition {
     /// [`ReadError`].
     pub async fn inspect(&self, key: &InstanceKey) -> Result<Option<Inspection>, ReadError> {
         self.barrier().await?;
-        let now = self.shared.now();
-        let node = self.group.node();
-        let worker_streams = self.shared.worker_streams.upgrade();
-        let inspected = self.shared.with_leader(|leader, tables, _| {
+        let now = self.now();
+        let node = self.node().id;
+        let worker_streams = self.node().worker_streams.upgrade();
+        let inspected = self.read_leader(|leader, tables| {
             let here = Here {
                 dispatcher: &leader.dispatcher,
                 worker_streams: worker_streams.as_ref(),
                 node,
                 now,
-                skipped: self.shared.skipped(key.hub),
+                skipped: self.node().skipped(key.hub),
                 is_sealed: tables.partition().seal != Seal::Open,
             };
             if key.id.is_entity() {
@@ -172,59 +171,6 @@ impl Partition {
             Ok(instance.map(|instance| here.of_instance(key, instance, &lists)))
         });
         inspected.ok_or_else(|| self.not_leading())
-    }
-
-    /// Returns the numbers of queued, delayed and leased items, of one hub or of all; `None` if another replica leads.
-    #[must_use]
-    pub fn backlog(&self, hub: Option<HubId>) -> Option<Vec<Backlog>> {
-        let ahead = self.shared.now().ahead;
-        let mut backlog = self
-            .shared
-            .with_leader(|leader, _, _| Ok(report::backlog(&leader.dispatcher, hub)))?;
-        for (since, _) in backlog.iter_mut().filter_map(|row| row.oldest.as_mut()) {
-            *since = *since - ahead;
-        }
-        Some(backlog)
-    }
-
-    /// Returns the work that workers have finished in the last seconds, of one hub or of all. It is empty if another replica leads.
-    #[must_use]
-    pub fn recent_work(&self, hub: Option<HubId>) -> Vec<RecentWork> {
-        let now = self.shared.now().at;
-        self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder().recent_work(hub, now)))
-            .unwrap_or_default()
-    }
-
-    /// Returns a number that changes whenever an instance of the hub, or of any hub, is created or changes its status;
-    /// `None` if another replica leads.
-    #[must_use]
-    pub fn changes(&self, hub: Option<HubId>) -> Option<u64> {
-        self.shared
-            .with_leader(|leader, _, _| Ok(leader.dispatcher.recorder().changes(hub)))
-    }
-
-    /// Returns the statistics since the last call; `None` if this replica has not led since then.
-    #[must_use]
-    pub fn take_stats(&self) -> Option<DispatchStats> {
-        let mut stats = self.shared.uncollected.lock().take();
-        let current = self
-            .shared
-            .with_leader(|leader, _, _| Ok(report::take_stats(&mut leader.dispatcher)));
-        if let Some(current) = current {
-            stats.get_or_insert_default().merge(current);
-        }
-        stats
-    }
-
-    /// Returns the number of instances that have not ended, by task hub and name; `None` if another replica leads. Reads
-    /// records only at its first call, and only those with unwritten changes.
-    #[must_use]
-    pub fn running(&self) -> Option<Vec<crate::Running>> {
-        self.shared.with_leader(|_, tables, _| {
-            tables.count_running_by_index()?;
-            Ok(tables.running())
-        })
     }
 }
 

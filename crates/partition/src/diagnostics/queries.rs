@@ -15,10 +15,10 @@ use longhaul_engine::{InstanceKey, InstanceView, Status, TableFault, Tables};
 use longhaul_storage::{OpenInstances, QuerySnapshot};
 use longhaul_types::{HubId, InstanceId};
 
+use super::Diagnostics;
 use crate::errors::ReadError;
-use crate::partition::Partition;
 
-impl Partition {
+impl Diagnostics {
     /// Returns up to `limit` matching instances after a position, by creation time and id. Returns fewer only if there
     /// are no more, or if their payloads have [`longhaul_types::limits::SEARCH_BYTES_MAX`] bytes.
     ///
@@ -73,7 +73,7 @@ impl Partition {
     /// [`ReadError`].
     pub async fn count(&self, hub: HubId) -> Result<BTreeMap<Status, u64>, ReadError> {
         self.barrier().await?;
-        Ok(self.shared.core.lock().tables.count(hub)?)
+        Ok(self.tables().count(hub)?)
     }
 
     /// Counts open instances and activities, including all that were acknowledged before the call: see [`QuerySnapshot::count_open`].
@@ -87,7 +87,7 @@ impl Partition {
     ) -> Result<OpenInstances, ReadError> {
         self.barrier().await?;
         let (snapshot, spilled) = {
-            let tables = &mut self.shared.core.lock().tables;
+            let tables = &mut *self.tables();
             (tables.query_snapshot()?, tables.spilled_changes(hub))
         };
         let count = move || snapshot.count_open(hub, name.as_deref(), &spilled);
@@ -123,8 +123,8 @@ impl Partition {
     /// [`ReadError`].
     pub async fn horizon(&self) -> Result<HorizonReading, ReadError> {
         self.barrier().await?;
-        let (now, core) = (self.shared.now(), self.shared.core.lock());
-        let state = core.tables.partition();
+        let (now, tables) = (self.now(), self.tables());
+        let state = tables.partition();
         Ok(HorizonReading {
             horizon: state.horizon.clone(),
             real: now.not_before(state.clock).real(),
@@ -179,8 +179,8 @@ impl Partition {
     ) -> Result<Option<EntityView>, ReadError> {
         self.barrier().await?;
         let mut view = {
-            let mut core = self.shared.core.lock();
-            let entity = core.tables.entity(key)?;
+            let mut tables = self.tables();
+            let entity = tables.entity(key)?;
             entity.and_then(|entity| entity.view(key, transient))
         };
         if let Some(view) = &mut view {
@@ -193,16 +193,15 @@ impl Partition {
     /// committed.
     fn subtract_leased_operations(&self, hub: HubId, view: &mut EntityView) {
         let key = InstanceKey::new(hub, view.id.clone());
-        let out = self
-            .shared
-            .with_leader(|leader, _, _| Ok(report::operations_out(&leader.dispatcher, &key)));
+        let out =
+            self.read_leader(|leader, _| Ok(report::operations_out(&leader.dispatcher, &key)));
         let out = u32::try_from(out.unwrap_or(0)).unwrap_or(u32::MAX);
         view.backlog = view.backlog.saturating_sub(out);
     }
 
     /// Returns false if no ended instance matches a filter, as far as this replica knows. Asks no other node.
     pub(crate) async fn may_have_ended(&self, filter: &EndedFilter) -> bool {
-        let counts = self.shared.core.lock().tables.count(filter.hub);
+        let counts = self.tables().count(filter.hub);
         if counts.is_ok_and(|counts| !filter.statuses.iter().any(|it| counts.contains_key(&it))) {
             return false;
         }
@@ -224,7 +223,7 @@ impl Partition {
         &self,
         search: impl FnOnce(&QuerySnapshot) -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let snapshot = self.shared.core.lock().tables.query_snapshot()?;
+        let snapshot = self.tables().query_snapshot()?;
         self.on_search_thread(move || search(&snapshot)).await
     }
 
@@ -232,7 +231,7 @@ impl Partition {
         &self,
         search: impl FnOnce() -> Result<T, TableFault> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let found = self.shared.config.search_thread.run(search);
+        let found = self.node().config.search_thread.run(search);
         let found = found
             .await
             .map_err(|_| ReadError::Unavailable("the search was interrupted"))?;

@@ -4,13 +4,12 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use longhaul_engine::Command;
 use longhaul_engine::command::StateChange;
 use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody};
+use longhaul_engine::{Command, Reply};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
-use crate::core::Caller;
 use crate::errors::ProposeError;
 use crate::memory::{Budget, FullBudget, Share};
 
@@ -22,12 +21,15 @@ const RESERVED_BYTES: usize = 16 << 10;
 
 const REJECTED: &str = "longhaul_commands_refused_total";
 
-/// Commands waiting for an entry.
-pub(crate) struct Queue {
+/// Sends the reply to the caller of a command.
+pub(crate) type Caller = oneshot::Sender<Result<Reply, ProposeError>>;
+
+/// Commands waiting for an entry. Only the holders of this queue can give the proposer a command.
+pub(crate) struct CommandQueue {
     waiting: Mutex<Waiting>,
     /// See [`crate::Config::queue_bytes_max`].
     bytes_max: usize,
-    pub(super) grown: Notify,
+    pub(crate) grown: Notify,
     closed: AtomicBool,
     rejected: metrics::Counter,
 }
@@ -39,7 +41,7 @@ struct Waiting {
     memory: Share,
 }
 
-impl Queue {
+impl CommandQueue {
     pub(crate) fn new(bytes_max: usize, budget: &Budget) -> Self {
         let waiting = Waiting {
             commands: VecDeque::new(),
@@ -85,17 +87,26 @@ impl Queue {
         Ok(())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Queues a command and waits until it has been applied here, however long that takes.
+    pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
+        let (caller, answer) = oneshot::channel();
+        self.push(command, Some(caller))?;
+        answer.await.unwrap_or(Err(ProposeError::Unknown(
+            "the partition stopped while the command was being committed",
+        )))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.lock().commands.is_empty()
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
 
     /// Moves commands to `taken`, until there are `commands_max` of them or they have `bytes_max` bytes. Returns their size,
-    /// which counts as used memory until [`Queue::release`].
-    pub(super) fn take(
+    /// which counts as used memory until [`CommandQueue::release`].
+    pub(crate) fn take(
         &self,
         commands_max: usize,
         bytes_max: usize,
@@ -115,7 +126,7 @@ impl Queue {
     }
 
     /// Releases the memory of commands that were taken, and have an outcome.
-    pub(super) fn release(&self, bytes: usize) {
+    pub(crate) fn release(&self, bytes: usize) {
         self.waiting.lock().memory.release(bytes);
     }
 
@@ -244,7 +255,7 @@ fn creation_weight(creation: &Creation) -> usize {
     creation.input.as_ref().map_or(0, Bytes::len) + tags
 }
 
-pub(super) fn reject(caller: Option<Caller>, error: ProposeError) {
+pub(crate) fn reject(caller: Option<Caller>, error: ProposeError) {
     if let Some(caller) = caller {
         // The caller may have gone.
         drop(caller.send(Err(error)));

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use longhaul_replication::{GroupLog, MachineFault};
 use tokio::sync::oneshot;
 
-use crate::checkpoint::Frozen;
-use crate::core::Shared;
+use super::{Checkpoints, Frozen};
 
 /// Waits until no other checkpoint is being written, and freezes the changes so far.
-pub(crate) async fn freeze(shared: &Shared) -> Frozen {
+pub(super) async fn freeze(checkpoints: &Checkpoints) -> Frozen {
+    let shared = &checkpoints.shared;
     loop {
         // Created before the check, so that the end of a checkpoint is not missed.
-        let written = shared.written.notified();
+        let written = checkpoints.written.notified();
         {
             let mut core = shared.core.lock();
             if !core.tables.is_checkpointing() {
@@ -29,11 +29,11 @@ pub(crate) async fn freeze(shared: &Shared) -> Frozen {
 }
 
 /// Writes the changes so far, after the checkpoint that is being written, if there is one.
-pub(crate) async fn run(shared: Arc<Shared>, log: GroupLog) -> Result<(), MachineFault> {
-    let frozen = freeze(&shared).await;
+pub(crate) async fn run(checkpoints: Arc<Checkpoints>, log: GroupLog) -> Result<(), MachineFault> {
+    let frozen = freeze(&checkpoints).await;
     flush_log(&log, frozen.index).await?;
-    let thread = shared.config.checkpoint_thread;
-    let written = thread.run(move || frozen.write(&shared)).await;
+    let thread = checkpoints.shared.node.config.checkpoint_thread;
+    let written = thread.run(move || frozen.write(&checkpoints)).await;
     written
         .map_err(MachineFault::new)?
         .map_err(MachineFault::new)

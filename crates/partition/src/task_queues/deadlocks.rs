@@ -1,13 +1,12 @@
-//! The holders of the limits of task queues, and the leader's part in the [search for deadlocks](longhaul_dispatch::deadlocks).
+//! The leader's part in the [search for deadlocks](longhaul_dispatch::deadlocks).
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use longhaul_dispatch::deadlocks::{Finding, Scope};
-use longhaul_dispatch::{Dispatcher, Holders, Item, StreamAddress, report};
+use longhaul_dispatch::Item;
+use longhaul_dispatch::deadlocks::Finding;
 use longhaul_engine::InstanceKey;
-use longhaul_limiter::{Account, Need};
+use longhaul_limiter::Account;
 use longhaul_types::HubId;
-use longhaul_types::NodeId;
 
 use super::TaskQueues;
 use crate::errors::ReadError;
@@ -47,37 +46,6 @@ impl TaskQueues {
 }
 
 impl Partition {
-    /// Returns up to `limit` holders of the limit for which work with a need waits.
-    ///
-    /// # Errors
-    /// [`ReadError::NotLeader`].
-    pub fn holders(&self, of: (HubId, &Scope, Need), limit: usize) -> Result<Holders, ReadError> {
-        self.read_holders(|dispatcher, here| report::holders(dispatcher, of, limit, here))
-    }
-
-    /// Returns the oldest `limit` work items that a stream has.
-    ///
-    /// # Errors
-    /// [`ReadError::NotLeader`].
-    pub fn leased_to(&self, stream: &StreamAddress, limit: usize) -> Result<Holders, ReadError> {
-        self.read_holders(|dispatcher, here| report::leased_to(dispatcher, stream, limit, here))
-    }
-
-    fn read_holders(
-        &self,
-        read: impl FnOnce(&Dispatcher, NodeId) -> Holders,
-    ) -> Result<Holders, ReadError> {
-        let (here, ahead) = (self.group.node(), self.shared.now().ahead);
-        let holders = self
-            .shared
-            .with_leader(|leader, _, _| Ok(read(&leader.dispatcher, here)));
-        let mut holders = holders.ok_or_else(|| self.not_leading())?;
-        for item in &mut holders.running {
-            item.since = item.since - ahead;
-        }
-        Ok(holders)
-    }
-
     /// Lets a sub-orchestration begin above the limit, if it still waits for a place.
     ///
     /// # Errors
