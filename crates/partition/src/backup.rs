@@ -27,16 +27,16 @@ impl Partition {
     /// Returns whether this replica accepts changes, as of its last applied entry.
     #[must_use]
     pub fn seal(&self) -> Seal {
-        self.shared.core.lock().tables.partition().seal
+        self.shared.tables().partition().seal
     }
 
     /// Returns the state as of the last applied entry.
     #[must_use]
     pub fn backup_state(&self) -> BackupState {
-        let core = self.shared.core.lock();
-        let state = core.tables.partition();
+        let tables = self.shared.tables();
+        let state = tables.partition();
         BackupState {
-            applied: core.tables.applied().map_or(0, |it| it.index),
+            applied: tables.applied().map_or(0, |it| it.index),
             children: state.map.children(state.id).collect(),
             seal: state.seal,
             upload: state.upload.clone(),

@@ -41,12 +41,7 @@ impl Partition {
             return Ok(Vec::new());
         }
         let now = self.shared.now().real() - self.shared.node.config.tombstone_delay;
-        Ok(blobs::due(
-            &mut self.shared.core.lock().tables,
-            hub,
-            now,
-            limit,
-        )?)
+        Ok(blobs::due(&mut *self.shared.tables(), hub, now, limit)?)
     }
 
     /// Returns which of the references this partition keeps, and which one of the `sharers` has.
@@ -62,13 +57,13 @@ impl Partition {
         self.barrier().await?;
         let mut needed = NeededBlobs::default();
         for reference in references {
-            if blobs::is_kept(&mut self.shared.core.lock().tables, hub, reference)? {
+            if blobs::is_kept(&mut *self.shared.tables(), hub, reference)? {
                 needed.kept.insert(reference.clone());
             }
         }
         for sharer in sharers {
             let key = InstanceKey::new(hub, sharer.clone());
-            let found = blobs::in_use(&mut self.shared.core.lock().tables, &key)?;
+            let found = blobs::in_use(&mut *self.shared.tables(), &key)?;
             needed
                 .in_use
                 .extend(found.intersection(references).cloned());

@@ -213,8 +213,8 @@ impl ClientCalls {
     }
 
     fn take_earlier(&self, call: Call, under_way: &mut UnderWay<'_>) -> Option<(Call, Reply)> {
-        let core = self.shared.core.lock();
-        let partition = core.tables.partition();
+        let tables = self.shared.tables();
+        let partition = tables.partition();
         let now = self.shared.now().at.max(partition.clock);
         let earlier = under_way.take_earlier(&partition.requests, call, now)?;
         let reply = partition.requests.reply(earlier.into())?;
@@ -224,8 +224,8 @@ impl ClientCalls {
     /// Returns whether another call with the same content has been answered recently, and the partition has not
     /// recorded yet that the program repeats this content.
     fn was_answered(&self, request: RequestId, content: u64) -> bool {
-        let core = self.shared.core.lock();
-        let requests = &core.tables.partition().requests;
+        let tables = self.shared.tables();
+        let requests = &tables.partition().requests;
         requests.has_call(content)
             && !requests.contains(request)
             && !requests.contains(repeats_itself(content))

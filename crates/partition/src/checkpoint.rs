@@ -92,7 +92,7 @@ impl Checkpoints {
         let _guard = self.one_at_a_time.lock().await;
         let written = write(self, group).await;
         written.map_err(|_| ReadError::Unavailable("the partition has stopped"))??;
-        let rows = self.shared.core.lock().tables.rows().clone();
+        let rows = self.shared.tables().rows().clone();
         Ok(rows.view()?)
     }
 
@@ -101,7 +101,7 @@ impl Checkpoints {
         loop {
             // Created before the check, so that the end of a checkpoint is not missed.
             let written = self.written.notified();
-            if is_done(&self.shared.core.lock().tables) {
+            if is_done(&self.shared.tables()) {
                 return;
             }
             self.wanted.notify_one();
@@ -152,7 +152,7 @@ impl Frozen {
             .write_rows(checkpoints)
             .and_then(|()| self.durability.flush().map(|_| ()));
         self.unless_replaced(shared, written)?;
-        let mut core = shared.core.lock();
+        let mut core = shared.lock();
         if core.generation == self.generation {
             core.bytes_since_durable -= self.covered;
         }
@@ -167,7 +167,7 @@ impl Frozen {
         let mut written = checkpoint.write()?;
         let (report, mut notifications) = (written.take_report(), Notifications::default());
         let (replaced, followed) = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             let before = core.tables.index().map(|(_, state)| state.is_complete);
             log_build(
                 shared,
@@ -209,7 +209,7 @@ impl Frozen {
         outcome: Result<(), TableFault>,
     ) -> Result<(), TableFault> {
         match outcome {
-            Err(_) if shared.core.lock().generation != self.generation => Ok(()),
+            Err(_) if shared.lock().generation != self.generation => Ok(()),
             outcome => outcome,
         }
     }
@@ -254,7 +254,7 @@ pub(crate) async fn run(
         let guard = checkpoints.one_at_a_time.lock().await;
         let began = Instant::now();
         let (is_needed, not_durable) = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             (
                 prepare_index(shared, &mut core) || core.bytes_since_written > 0,
                 core.bytes_since_durable,
@@ -275,7 +275,7 @@ pub(crate) async fn run(
             }
         }
         drop(guard);
-        pause = if is_needed && prepare_index(shared, &mut shared.core.lock()) {
+        pause = if is_needed && prepare_index(shared, &mut shared.lock()) {
             began.elapsed().max(UPKEEP_PAUSE_MIN).min(interval)
         } else {
             interval

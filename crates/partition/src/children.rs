@@ -17,7 +17,7 @@ impl Partition {
             return Ok(Candidates::default());
         };
         let (mut candidates, rewinds) = {
-            let tables = &mut self.shared.core.lock().tables;
+            let tables = &mut *self.shared.tables();
             let rewinds = tables.instance(key)?.and_then(|it| it.rewinds.clone());
             (Candidates::of_record(tables, key)?, rewinds)
         };

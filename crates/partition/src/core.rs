@@ -8,7 +8,7 @@ use longhaul_dispatch::{Claimable, DispatchStats, Dispatcher, LeaderTerm, ReadyC
 use longhaul_engine::{Now, TableFault, Tables};
 use longhaul_storage::{PartitionTables, Rows};
 use longhaul_types::{HashRange, HubId, PartitionId, PartitionMap, Timestamp};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard, RwLock};
 
 use crate::clock::fresh_number;
 use crate::command_queue::Caller;
@@ -45,7 +45,7 @@ impl Core {
 pub(crate) struct Shared {
     pub(crate) id: PartitionId,
     pub(crate) node: Arc<NodeContext>,
-    pub(crate) core: Mutex<Core>,
+    core: Mutex<Core>,
     /// The hashes that the tables own, as of the last applied entry.
     pub(crate) range: RwLock<HashRange>,
     pub(crate) ready: ReadyCounts,
@@ -93,6 +93,17 @@ impl Shared {
             wakers,
             node,
         }
+    }
+
+    /// Takes the partition's lock, and returns only the tables.
+    pub(crate) fn tables(&self) -> MappedMutexGuard<'_, PartitionTables> {
+        MutexGuard::map(self.core.lock(), |core| &mut core.tables)
+    }
+
+    /// Takes the partition's lock, for code that needs more than [`Self::tables`] or [`Self::with_leader`] give it. A caller that
+    /// offers work must call [`Leader::end_access`] before it releases the lock, and [`Self::wake`] afterward.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
+        self.core.lock()
     }
 
     /// Reports an error of the storage. The node stops then.

@@ -54,7 +54,7 @@ impl Partition {
     }
 
     pub(crate) fn purge_reads_payloads(&self, hub: HubId) -> bool {
-        self.shared.core.lock().tables.purge_reads_payloads(hub)
+        self.shared.tables().purge_reads_payloads(hub)
     }
 
     /// Deletes all instances and entities of a task hub in this partition, a few at a time.
@@ -102,7 +102,7 @@ pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<For
     if removed.is_empty() && purged.is_empty() {
         return None;
     }
-    let prefetch = shared.core.lock().tables.prefetch(removed, purged)?;
+    let prefetch = shared.tables().prefetch(removed, purged)?;
     let shared = shared.clone();
     let load = async move {
         let read = shared
@@ -112,7 +112,7 @@ pub(crate) fn prefetch(shared: &Arc<Shared>, commands: &[Command]) -> Option<For
             .run(move || prefetch.read());
         let read = read.await.map_err(MachineFault::new)?;
         let prefetched = read.map_err(MachineFault::new)?;
-        shared.core.lock().tables.load(prefetched);
+        shared.tables().load(prefetched);
         Ok(())
     };
     Some(load.boxed())

@@ -142,7 +142,7 @@ impl Jobs {
             drop(proposer.await);
         }
         let (leader, calls) = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             (core.leader.take(), std::mem::take(&mut core.calls))
         };
         if let Some(leader) = leader {
@@ -173,7 +173,7 @@ async fn follow_leadership(
         let mut preparing: BoxFuture<'_, ()> = pending().boxed();
         let mut notifications = Notifications::default();
         let outcome = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             if let Some(over) = core
                 .leader
                 .take_if(|it| !now.is_leader || it.term != now.term)

@@ -83,7 +83,7 @@ impl PartitionMachine {
             return Ok(());
         }
         let frozen = {
-            let mut core = self.shared.core.lock();
+            let mut core = self.shared.lock();
             if core.tables.is_checkpointing() {
                 return Ok(());
             }
@@ -109,13 +109,13 @@ impl ApplyMetrics {
 
 impl Machine for PartitionMachine {
     fn applied(&self) -> Applied {
-        let core = self.shared.core.lock();
+        let tables = self.shared.tables();
         Applied {
-            position: core.tables.applied().map(|it| Position {
+            position: tables.applied().map(|it| Position {
                 term: it.term,
                 index: it.index,
             }),
-            membership: core.tables.membership().cloned(),
+            membership: tables.membership().cloned(),
         }
     }
 
@@ -129,7 +129,7 @@ impl Machine for PartitionMachine {
             return None;
         }
         // A checkpoint may have been written since the last entry.
-        self.unwritten = self.shared.core.lock().unwritten_bytes();
+        self.unwritten = self.shared.lock().unwritten_bytes();
         (self.unwritten > max)
             .then(|| relief::run(self.checkpoints.clone(), self.log.clone()).boxed())
     }
@@ -160,7 +160,7 @@ impl Machine for PartitionMachine {
         let (mut answers, mut is_unsealed) = (Vec::new(), false);
         let mut digest = apply_digest::ApplyDigest::default();
         {
-            let mut core = self.shared.core.lock();
+            let mut core = self.shared.lock();
             let Core {
                 tables,
                 leader,
@@ -250,18 +250,14 @@ impl Machine for PartitionMachine {
         position: Position,
         membership: Bytes,
     ) -> Result<(), MachineFault> {
-        let mut core = self.shared.core.lock();
-        core.tables.set_membership(&membership);
-        core.tables.set_applied(storage_position(position));
+        let mut tables = self.shared.tables();
+        tables.set_membership(&membership);
+        tables.set_applied(storage_position(position));
         Ok(())
     }
 
     fn advance(&mut self, position: Position) -> Result<(), MachineFault> {
-        self.shared
-            .core
-            .lock()
-            .tables
-            .set_applied(storage_position(position));
+        self.shared.tables().set_applied(storage_position(position));
         Ok(())
     }
 
@@ -276,7 +272,7 @@ impl Machine for PartitionMachine {
     fn checkpoint(&mut self) -> Result<Checkpoint, MachineFault> {
         let (shared, checkpoints) = (&self.shared, self.checkpoints.clone());
         let frozen = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             if core.tables.is_checkpointing() {
                 return Err(MachineFault::new(
                     "a checkpoint was requested while another one is being written",
@@ -292,7 +288,7 @@ impl Machine for PartitionMachine {
     }
 
     fn export(&mut self) -> Result<Option<Snapshot>, MachineFault> {
-        let rows = self.shared.core.lock().tables.rows().clone();
+        let rows = self.shared.tables().rows().clone();
         transfer::export(&*rows).map_err(MachineFault::new)
     }
 
@@ -303,7 +299,7 @@ impl Machine for PartitionMachine {
     fn install(&mut self, applied: Applied, state: StagedState) -> Result<(), MachineFault> {
         let arrived = transfer::arrived(&applied, state).map_err(MachineFault::new)?;
         let leader = {
-            let mut core = self.shared.core.lock();
+            let mut core = self.shared.lock();
             // From now on, the results of writes to the old rows are ignored.
             core.generation += 1;
             core.leader.take()
@@ -313,7 +309,7 @@ impl Machine for PartitionMachine {
         }
         let rows = arrived.install().map_err(MachineFault::new)?;
         let replaced = {
-            let mut core = self.shared.core.lock();
+            let mut core = self.shared.lock();
             let replaced = self
                 .shared
                 .replace_tables(&mut core, rows)

@@ -105,7 +105,7 @@ impl OutboxJob {
     /// Makes the partition follow the splits that this node knows. Returns whether there were any that it had not followed.
     async fn follow_splits(&self) -> bool {
         let map = self.shared.node.map.0.borrow().clone();
-        if map.count() <= self.shared.core.lock().tables.partition().map.count() {
+        if map.count() <= self.shared.tables().partition().map.count() {
             return false;
         }
         let (caller, outcome) = oneshot::channel();

@@ -229,7 +229,7 @@ impl Partition {
     /// [`ReadError`].
     pub async fn view(&self, key: &InstanceKey) -> Result<Option<InstanceView>, ReadError> {
         self.barrier().await?;
-        let reading = self.shared.core.lock().tables.read(key);
+        let reading = self.shared.tables().read(key);
         Ok(reading.view()?)
     }
 
@@ -255,8 +255,8 @@ impl Partition {
         let (mut first, mut runs) = (None::<RewindRecord>, Vec::new());
         // The lock is released after each row, so the instance may be purged or replaced in between.
         for number in 0.. {
-            let mut core = self.shared.core.lock();
-            let instance = core.tables.instance(key)?;
+            let mut tables = self.shared.tables();
+            let instance = tables.instance(key)?;
             let found = instance.and_then(|it| it.rewinds.as_ref()?.get(rewind).cloned());
             let Some(record) = found.filter(|it| *first.get_or_insert_with(|| it.clone()) == *it)
             else {
@@ -265,7 +265,7 @@ impl Partition {
             if number == record.runs {
                 break;
             }
-            runs.push(core.tables.history(key, &record.rows(), number)?);
+            runs.push(tables.history(key, &record.rows(), number)?);
         }
         Ok(first.map(|record| CommittedHistory {
             execution: record.execution,
@@ -281,8 +281,8 @@ impl Partition {
         // Repeated if another generation has begun meanwhile.
         loop {
             let (execution, sealed, tail) = {
-                let mut core = self.shared.core.lock();
-                let Some(instance) = core.tables.instance(key)? else {
+                let mut tables = self.shared.tables();
+                let Some(instance) = tables.instance(key)? else {
                     return Ok(None);
                 };
                 let history = &instance.history;
@@ -293,12 +293,12 @@ impl Partition {
             // A long history has thousands of sealed runs, and they may be on disk. They never change, so the lock is
             // released after each of them.
             for number in 0..sealed {
-                let mut core = self.shared.core.lock();
-                let instance = core.tables.instance(key)?;
+                let mut tables = self.shared.tables();
+                let instance = tables.instance(key)?;
                 if instance.is_none_or(|instance| instance.execution != execution) {
                     break;
                 }
-                runs.push(core.tables.history(key, &execution, number)?);
+                runs.push(tables.history(key, &execution, number)?);
             }
             if runs.len() == sealed as usize {
                 runs.extend(tail);
@@ -338,7 +338,7 @@ impl Partition {
 
     /// Returns the instance if it has reached the state that the caller waits for. Otherwise parks the caller.
     fn view_or_park(&self, key: &InstanceKey, until: WaitFor) -> Result<Looked, ReadError> {
-        let mut core = self.shared.core.lock();
+        let mut core = self.shared.lock();
         if let Some(instance) = core.tables.instance(key)? {
             let view = InstanceView::of(key, instance);
             if until.is_met_by(view.status) {
@@ -622,11 +622,7 @@ impl Partition {
 
     /// Sets how many bytes of instances stay in memory after a checkpoint, and how many bytes of changes may be unwritten.
     pub fn limit_memory(&self, resident_bytes_max: usize, unwritten_bytes_max: u64) {
-        self.shared
-            .core
-            .lock()
-            .tables
-            .limit_residents(resident_bytes_max);
+        self.shared.tables().limit_residents(resident_bytes_max);
         self.handles
             .checkpoints
             .limit_unwritten(unwritten_bytes_max);

@@ -247,7 +247,7 @@ impl Partitions {
         };
         directory.hosted.write().insert(id, hosted);
         directory.update_worker_streams();
-        let map = partition.shared.core.lock().tables.partition().map.clone();
+        let map = partition.shared.tables().partition().map.clone();
         if let Some(parent) = map.parent(id).and_then(|parent| self.hosted(parent)) {
             partition
                 .handles

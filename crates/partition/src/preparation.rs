@@ -29,7 +29,7 @@ pub(crate) fn is_complete(tables: &PartitionTables) -> bool {
 
 /// Returns when the preparation [is complete](is_complete). The caller must cancel it when the leadership of `term` ends.
 pub(crate) async fn run(shared: &Shared, group: &Group, checkpoints: &Checkpoints, term: u64) {
-    while shared.core.lock().tables.partition().level < FeatureLevel::BASELINE {
+    while shared.tables().partition().level < FeatureLevel::BASELINE {
         // Without a time, because the partition's clock tells the new leader when its predecessors last handed out work.
         let batch = Batch {
             now: Now::from(Timestamp::EPOCH),

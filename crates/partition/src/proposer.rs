@@ -137,7 +137,7 @@ impl Proposer {
         let shared = self.shared.clone();
         let (config, mut taken) = (&shared.node.config, std::mem::take(&mut self.taken));
         let (mut rejected, mut notifications) = (Vec::new(), Notifications::default());
-        let mut core = shared.core.lock();
+        let mut core = shared.lock();
         let commands_max = self.commands_max(&core.tables);
         let room = commands_max.saturating_sub(self.open.commands.len());
         let bytes_max = config.entry_bytes_max - self.open.bytes;
@@ -268,7 +268,7 @@ impl Proposer {
         if entry.held_until.is_some_and(|until| until <= now) {
             self.pace.hold_timed_out();
         }
-        let mut core = self.shared.core.lock();
+        let mut core = self.shared.lock();
         let Some(term) = core.leader.as_ref().map(|leader| leader.term) else {
             drop(core);
             self.queue.release(entry.bytes);
@@ -315,7 +315,7 @@ impl Proposer {
             Some(_) | None => self.pace.failed(),
         }
         let callers = {
-            let mut core = self.shared.core.lock();
+            let mut core = self.shared.lock();
             if let Some(leader) = &mut core.leader {
                 leader.dispatcher.entry_ended(number);
             }

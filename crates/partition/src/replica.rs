@@ -39,7 +39,7 @@ impl Partition {
     /// Returns about how many bytes this replica has removed from its rows since it has opened them.
     #[must_use]
     pub fn removed_bytes(&self) -> u64 {
-        self.shared.core.lock().tables.removed_bytes()
+        self.shared.tables().removed_bytes()
     }
 
     /// Returns the size of the replica's files in bytes.

@@ -179,7 +179,7 @@ mod tests {
         let (purged, ()) = tokio::join!(
             node.partitions.purge_aged(HUB, &policy, &NeedsNothing),
             async {
-                let is_committing = |it: &Partition| !it.shared.core.lock().calls.is_empty();
+                let is_committing = |it: &Partition| !it.shared.lock().calls.is_empty();
                 until(|| hosted.iter().all(is_committing)).await;
                 node.stall(false);
             }

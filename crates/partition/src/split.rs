@@ -110,7 +110,7 @@ impl Splitter {
             .clone()
             .ok_or_else(|| MachineFault::new("this replica has no store to split"))?;
         let (whole, of) = {
-            let core = self.shared.core.lock();
+            let core = self.shared.lock();
             (core.tables.whole(), (map.count(), core.generation))
         };
         let (earlier, map) = (begun.take(), map.clone());
@@ -197,7 +197,7 @@ pub(crate) fn apply(
     voters: &[NodeId],
 ) -> Result<Option<ForcedCheckpoint>, MachineFault> {
     let shared = &splitter.shared;
-    let mut core = shared.core.lock();
+    let mut core = shared.lock();
     let halves = split::halves(&mut core.tables, map).map_err(MachineFault::new)?;
     let Some([parent, child]) = halves.filter(|_| !voters.is_empty()) else {
         return Ok(None);
@@ -244,7 +244,7 @@ async fn install(
     relief::flush_log(&log, Some(position.index)).await?;
     relief::run(splitter.checkpoints.clone(), log).await?;
     let mut slot = splitter.division.lock().await;
-    let is_current = |begun: &Begun| begun.of == (map.count(), shared.core.lock().generation);
+    let is_current = |begun: &Begun| begun.of == (map.count(), shared.lock().generation);
     if !slot
         .as_ref()
         .is_some_and(|it| is_current(it) && it.division.is_copied())
@@ -257,7 +257,7 @@ async fn install(
         .await?;
     let mut notifications = Notifications::default();
     let replaced = {
-        let mut core = shared.core.lock();
+        let mut core = shared.lock();
         let replaced = shared
             .replace_tables(&mut core, lower)
             .map_err(MachineFault::new)?;

@@ -35,7 +35,7 @@ impl Partition {
     pub(crate) fn yield_to(&self, request: &LeasesRequest) {
         let (shared, mut notifications) = (&self.shared, Notifications::default());
         let outcome = {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             let yields = core.leader.as_ref().is_some_and(|leader| {
                 !leader.is_superseded() && request.supersedes(shared.id, self.range(), leader.term)
             });

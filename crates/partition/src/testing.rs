@@ -105,7 +105,7 @@ impl LimiterTransport for LocalLimiter {
 /// [`TableFault`] if the store is broken.
 pub fn items_outside_windows(partition: &Partition) -> Result<Vec<Item>, TableFault> {
     // Not `with_leader`, whose wake-ups could hide a lost one.
-    let Core { tables, leader, .. } = &mut *partition.shared.core.lock();
+    let Core { tables, leader, .. } = &mut *partition.shared.lock();
     let is_indexed = tables.index().is_some_and(|(_, state)| state.is_complete);
     let Some(leader) = leader.as_ref().filter(|_| is_indexed) else {
         return Ok(Vec::new());

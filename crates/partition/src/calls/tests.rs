@@ -45,7 +45,7 @@ impl Raised {
         let partition = self.0.partition();
         let reply = partition.propose(command).await;
         assert_eq!(reply.expect("committed"), Reply::Done);
-        let mut core = partition.shared.core.lock();
+        let mut core = partition.shared.lock();
         let instance = core.tables.instance(&key("a")).expect("readable");
         // The first message is the start.
         instance.expect("there").inbox.len() - 1

@@ -19,7 +19,7 @@ pub(super) async fn freeze(checkpoints: &Checkpoints) -> Frozen {
         // Created before the check, so that the end of a checkpoint is not missed.
         let written = checkpoints.written.notified();
         {
-            let mut core = shared.core.lock();
+            let mut core = shared.lock();
             if !core.tables.is_checkpointing() {
                 return Frozen::of(shared, &mut core);
             }
@@ -70,7 +70,7 @@ mod tests {
             ..Config::default()
         };
         let node = Node::start(config).await;
-        let unwritten = || node.partition().shared.core.lock().unwritten_bytes();
+        let unwritten = || node.partition().shared.lock().unwritten_bytes();
         let mut most = 0;
         for id in 0..100 {
             node.create(&id.to_string()).await;

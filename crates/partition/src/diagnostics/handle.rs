@@ -7,7 +7,7 @@ use longhaul_engine::{Now, TableFault};
 use longhaul_replication::Group;
 use longhaul_storage::PartitionTables;
 use longhaul_types::{HubId, Timestamp};
-use parking_lot::{MappedMutexGuard, MutexGuard};
+use parking_lot::MappedMutexGuard;
 use tokio::sync::Notify;
 
 use crate::attention::LeaderView;
@@ -78,12 +78,12 @@ impl Diagnostics {
 
     /// Takes the partition's lock, and returns the tables. They are mutable because a read may load a record.
     pub(super) fn tables(&self) -> MappedMutexGuard<'_, PartitionTables> {
-        MutexGuard::map(self.shared.core.lock(), |core| &mut core.tables)
+        self.shared.tables()
     }
 
     /// Calls `read` with the tables and, if this replica leads, the leader's state. Loads no record and wakes nothing.
     pub(super) fn peek<R>(&self, read: impl FnOnce(&PartitionTables, Option<&Leader>) -> R) -> R {
-        let core = self.shared.core.lock();
+        let core = self.shared.lock();
         read(&core.tables, core.leader.as_ref())
     }
 

@@ -43,11 +43,11 @@ async fn one_entry_removes_the_messages_for_all_targets() {
     assert!(began.elapsed() >= ACK_DELAY);
     assert_eq!(partition.group().last_written(), before + 1);
     for target in targets {
-        let left = partition.shared.core.lock().tables.outbox(target, 0, 1);
+        let left = partition.shared.tables().outbox(target, 0, 1);
         assert_eq!(left.expect("readable"), []);
         let received = node.partitions.hosted(target).expect("hosted");
         assert_eq!(
-            received.shared.core.lock().tables.partition().received[&PartitionId(0)],
+            received.shared.tables().partition().received[&PartitionId(0)],
             1
         );
     }

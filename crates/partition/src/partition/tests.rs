@@ -410,11 +410,11 @@ async fn a_replica_that_is_about_to_lead_takes_no_completion_for_stale() {
     let partition = node.partition();
     node.create("a").await;
     // Its group has elected it, and it has not begun its leadership yet.
-    let leader = partition.shared.core.lock().leader.take();
+    let leader = partition.shared.lock().leader.take();
     let rejected = partition.reject_stale(HUB, WorkKind::Activity).await;
     assert!(matches!(rejected, Err(ProposeError::NotApplied(_))));
 
-    partition.shared.core.lock().leader = leader;
+    partition.shared.lock().leader = leader;
     let rejected = partition.reject_stale(HUB, WorkKind::Activity).await;
     rejected.expect("this replica leads");
 }

@@ -392,7 +392,7 @@ async fn a_leader_without_a_majority_stops_in_time() {
     let partition = cluster.members[leader].partition();
     let stuck = tokio::spawn(async move { partition.propose(creation("lost")).await });
     let queued = cluster.members[leader].partition();
-    until(|| !queued.shared.core.lock().calls.is_empty()).await;
+    until(|| !queued.shared.lock().calls.is_empty()).await;
     let begun = tokio::time::Instant::now();
     cluster.members[leader].partitions.stop().await;
     assert!(begun.elapsed() < Duration::from_secs(5));

@@ -49,7 +49,7 @@ fn old_store(level: FeatureLevel, instances: usize, seal: Seal) -> MemStore {
 
 fn state(member: &Member) -> PartitionState {
     let partition = member.partition();
-    partition.shared.core.lock().tables.partition().clone()
+    partition.shared.tables().partition().clone()
 }
 
 fn stream(member: &Member) -> WorkerStream {

@@ -108,7 +108,7 @@ pub(super) fn with_survey<R>(
     let streams = partitions.worker_streams().streams(Some(hub));
     let hosted = partitions.all_hosted();
     // In the order of the ids. No other code holds two of these locks.
-    let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.core.lock()));
+    let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.lock()));
     let mut scanner = Scanner {
         partitions: &hosted,
         real: partitions.clock().now(),

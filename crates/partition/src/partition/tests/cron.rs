@@ -44,7 +44,7 @@ async fn create(node: &Node) {
 
 fn schedule(node: &Node) -> Option<Schedule> {
     let shared = node.partition().shared;
-    let tables = &mut shared.core.lock().tables;
+    let tables = &mut *shared.tables();
     let entity = tables.entity(&key(entity_id("report").as_str()));
     Schedule::parse(entity.expect("readable")?.state.as_ref()?)
 }
@@ -77,7 +77,7 @@ async fn every_run_starts_across_elections_and_checkpoints_and_only_runs_reach_w
     let last = key(&run_id("report", assert_up_to_date(&node).runs[0]));
     assert!(matches!(stream.next().await, Some(Claimed::Turn { .. })));
     let shared = node.partition().shared;
-    let tables = &mut shared.core.lock().tables;
+    let tables = &mut *shared.tables();
     let run = tables.instance(&last).expect("readable").expect("started");
     assert!(run.parent_trace.is_some());
 }

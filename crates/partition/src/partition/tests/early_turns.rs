@@ -170,7 +170,7 @@ async fn commands_reach_the_log_while_it_syncs_earlier_ones() {
         // tidy: the clock is paused
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert_eq!(partition.shared.core.lock().calls.len(), 10);
+    assert_eq!(partition.shared.lock().calls.len(), 10);
     waiting.node.stall(false);
     until(|| partition.group().last_written() - before == 10).await;
 }

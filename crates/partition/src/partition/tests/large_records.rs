@@ -41,7 +41,7 @@ async fn with_large_instances(
 }
 
 fn read_bytes(partition: &Partition) -> u64 {
-    partition.shared.core.lock().tables.read_bytes()
+    partition.shared.tables().read_bytes()
 }
 
 /// Runs a step, and checks that it reads some records, but no more than its budget allows.
@@ -75,12 +75,12 @@ async fn a_new_leader_reads_them_in_small_pages_and_each_once() {
     let node = with_large_instances(None, |_| Vec::new()).await;
     let partition = node.partition();
     let shared = &partition.shared;
-    let rows = shared.core.lock().tables.rows().clone();
+    let rows = shared.tables().rows().clone();
     let stored = rows.scan(&[], None, usize::MAX).expect("readable");
-    let replaced = shared.replace_tables(&mut shared.core.lock(), rows);
+    let replaced = shared.replace_tables(&mut shared.lock(), rows);
     replaced.expect("readable");
     within_budget(&partition, || {
-        let mut core = shared.core.lock();
+        let mut core = shared.lock();
         let earlier = core.leader.take().expect("it leads");
         let term = earlier.term;
         shared.end_leadership(earlier);
@@ -190,12 +190,12 @@ async fn one_command_deletes_only_a_few_of_them_if_it_reads_their_payloads() {
         let node = with_large_instances(None, terminate).await;
         let partition = node.partition();
         if purges_blobs {
-            let mut core = partition.shared.core.lock();
+            let mut core = partition.shared.lock();
             core.tables.partition_mut().purges_blobs.insert(HUB);
             // One record is in memory, but its history is not.
             assert!(core.tables.instance(&key("0")).expect("readable").is_some());
         }
-        let applied = || partition.shared.core.lock().tables.applied();
+        let applied = || partition.shared.tables().applied();
         let before = applied().expect("applied").index;
         let read_under_lock = read_bytes(&partition);
         match removes_hub {
@@ -234,7 +234,7 @@ async fn a_client_purges_large_histories_in_batches_and_gets_the_total() {
     })
     .await;
     let partition = node.partition();
-    let core = &partition.shared.core;
+    let core = &partition.shared;
     core.lock().tables.partition_mut().purges_blobs.insert(HUB);
     let applied = || core.lock().tables.applied().expect("applied").index;
     let (before, read_under_lock) = (applied(), read_bytes(&partition));

@@ -209,7 +209,7 @@ async fn a_new_leader_counts_the_work_that_it_reads_and_an_ended_one_nothing() {
     fill(&node).await;
     let (before, shared) = (waiting.used(), node.partition().shared);
     let restarted = shared.restart_leadership(
-        &mut shared.core.lock(),
+        &mut shared.lock(),
         Shared::earlier_leases,
         &mut Default::default(),
     );

@@ -61,7 +61,7 @@ fn in_memory(node: &Node) -> (usize, usize) {
 pub(super) fn elect_again(node: &Node) {
     let (shared, mut notifications) = (node.partition().shared, Default::default());
     let restarted = shared.restart_leadership(
-        &mut shared.core.lock(),
+        &mut shared.lock(),
         Shared::earlier_leases,
         &mut notifications,
     );
@@ -394,7 +394,7 @@ async fn other_tasks_run_while_a_new_leader_fills_the_window_of_a_task_queue() {
         tokio::time::advance(Duration::from_millis(5)).await;
         let shared = node.partition().shared;
         // Not `with_leader`, which reads a page itself.
-        let leader = &shared.core.lock().leader;
+        let leader = &shared.lock().leader;
         let now = report::queued_in(&leader.as_ref().expect("it leads").dispatcher, HUB);
         assert!(now < read + ITEMS / 2, "from {read} to {now} at once");
         read = now;
