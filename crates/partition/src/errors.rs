@@ -5,6 +5,8 @@ use longhaul_types::NodeId;
 
 use crate::memory::FullBudget;
 
+const REJECTED: &str = "longhaul_memory_refused_total";
+
 /// A command was not applied, or its outcome is unknown.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
@@ -84,5 +86,13 @@ impl From<ReadError> for ProposeError {
             ReadError::Outdated => Self::NotApplied(OUTDATED),
             ReadError::Fault(_) => Self::NotApplied("the partition's storage is broken"),
         }
+    }
+}
+
+impl FullBudget {
+    /// Counts a rejected call, and returns its error.
+    pub(crate) fn reject(self) -> ProposeError {
+        metrics::counter!(REJECTED).increment(1);
+        ProposeError::MemoryFull(self)
     }
 }

@@ -11,9 +11,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::config::Config;
-use crate::errors::ProposeError;
-
-const REJECTED: &str = "longhaul_memory_refused_total";
 
 /// The budgets of a node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -145,13 +142,5 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         self.set(0);
-    }
-}
-
-impl FullBudget {
-    /// Counts a rejected call, and returns its error.
-    pub(crate) fn reject(self) -> ProposeError {
-        metrics::counter!(REJECTED).increment(1);
-        ProposeError::MemoryFull(self)
     }
 }

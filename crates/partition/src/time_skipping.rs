@@ -9,6 +9,7 @@
 
 mod clocks;
 mod driver;
+mod findings;
 mod hub_clock;
 mod scan;
 
@@ -19,9 +20,10 @@ use longhaul_types::HubId;
 
 pub use self::clocks::{ClockRequest, TimeSkipping};
 pub(crate) use self::driver::run;
+use self::findings::Depth;
+pub use self::findings::Obstacle;
 pub use self::hub_clock::{AdvanceError, JUMPS_MAX, OFFSET_MAX, Pace};
-pub use self::scan::Obstacle;
-use self::scan::{Depth, with_survey};
+use self::scan::with_survey;
 
 use crate::partitions::Partitions;
 

@@ -9,8 +9,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::clocks::{Hub, TimeSkipping};
+use super::findings::DueTimer;
 use super::hub_clock::{JUMPS_MAX, Notice};
-use super::scan::{DueTimer, with_survey};
+use super::scan::with_survey;
 use crate::errors::ProposeError;
 use crate::partition::Partition;
 use crate::partitions::{Partitions, WeakPartitions};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use longhaul_types::{InstanceId, Timestamp};
 
-use super::scan::{Depth, HubScan, Obstacle};
+use super::findings::{Depth, HubScan, Obstacle};
 
 /// Maximum number of jumps that one wait causes, because an eternal orchestration would otherwise run without a pause.
 pub const JUMPS_MAX: u32 = 10_000;

@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::dispatch::{turn_ready, will_be_suspended};
 use longhaul_engine::instance::{Activity, Timer};
 use longhaul_engine::lists::map;
 use longhaul_engine::{Entity, InstanceKey, TableFault, Tables};
-use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
+use longhaul_types::{HubId, InstanceId, Timestamp};
 use parking_lot::MutexGuard;
 
+use super::findings::{Depth, DueTimer, HubScan, Obstacle};
 use crate::core::Core;
 use crate::partition::Partition;
 use crate::partitions::Partitions;
@@ -27,67 +27,6 @@ const MESSAGES_MAX: usize = 1_024;
 
 /// Number of an instance's timers among which [`longhaul_engine::Command::FireEarly`] searches. Later ones are found as these fire.
 const TIMERS_MAX: usize = 10_000;
-
-/// A reason why a task hub's clock cannot jump.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Obstacle {
-    /// The task hub has a Durable Functions or Durable Task Framework worker, or an unfinished instance that one has run. These
-    /// workers use their own clock.
-    WorkerClock,
-    /// The instance has a turn to run.
-    Turn(InstanceId),
-    /// An activity has not finished.
-    Activity {
-        /// The instance that has called it.
-        instance: InstanceId,
-        /// Its name.
-        name: Arc<str>,
-    },
-    /// The entity has operations to run.
-    Operations(InstanceId),
-    /// A message is on its way to another partition.
-    Message,
-    /// A partition is starting, stopping or being split.
-    Partition,
-}
-
-/// How much of a task hub a survey reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Depth {
-    /// It ends at the first obstacle.
-    UntilBusy,
-    /// It reads all timers.
-    Full,
-}
-
-/// A timer that is due by its task hub's clock.
-#[derive(Clone, Debug)]
-pub(super) struct DueTimer {
-    /// Index of its partition in [`Scanner::partitions`].
-    pub(super) partition: usize,
-    pub(super) key: InstanceKey,
-    pub(super) execution: ExecutionId,
-    pub(super) seq: u64,
-    pub(super) timer_id: i32,
-    pub(super) fire_at: Timestamp,
-}
-
-/// The state of a task hub at one moment.
-#[derive(Debug, Default)]
-pub(super) struct HubScan {
-    /// `None` if the task hub is idle.
-    pub(super) obstacle: Option<Obstacle>,
-    /// Whether all records were read. This is always so if the task hub is idle.
-    pub(super) is_complete: bool,
-    /// The timers that are due, in the order in which they fire.
-    pub(super) due: Vec<DueTimer>,
-    /// The earliest due time of all timers.
-    pub(super) first_timer: Option<Timestamp>,
-    /// The same without suspended instances, which a timer does not wake.
-    pub(super) first_waking_timer: Option<Timestamp>,
-    /// The awaited instances that skipping can bring closer to their end: they exist, have started, and are not suspended.
-    pub(super) running: BTreeSet<InstanceId>,
-}
 
 /// Access to all partitions while they are locked.
 pub(super) struct Scanner<'a> {

@@ -234,9 +234,9 @@ async fn a_client_purges_large_histories_in_batches_and_gets_the_total() {
     })
     .await;
     let partition = node.partition();
-    let core = &partition.shared;
-    core.lock().tables.partition_mut().purges_blobs.insert(HUB);
-    let applied = || core.lock().tables.applied().expect("applied").index;
+    let shared = &partition.shared;
+    shared.tables().partition_mut().purges_blobs.insert(HUB);
+    let applied = || shared.tables().applied().expect("applied").index;
     let (before, read_under_lock) = (applied(), read_bytes(&partition));
     let targets = Vec::from_iter((0..INSTANCES).map(|number| PurgeTarget {
         key: key(&number.to_string()),

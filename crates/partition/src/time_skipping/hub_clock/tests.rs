@@ -4,7 +4,7 @@ use longhaul_types::ExecutionId;
 
 use super::*;
 use crate::testing::key;
-use crate::time_skipping::scan::DueTimer;
+use crate::time_skipping::findings::DueTimer;
 
 const REAL: Timestamp = Timestamp::EPOCH;
 const HOUR: Duration = Duration::from_secs(3_600);
