@@ -21,7 +21,7 @@
 //! | [`FlowControl`] | the gates of task queues, and what counts against their limits |
 //! | [`Tokenless`] | the answers of workers that echo no completion tokens |
 //! | [`Recorder`] | statistics |
-//! | [`Effects`] | the things that the partition has to do next |
+//! | `Effects` | the things that the partition has to do next |
 //!
 //! This crate contains no code for consensus, storage or gRPC. `longhaul-partition` tells a dispatcher which work is ready.
 

@@ -30,7 +30,7 @@ impl PartitionClient {
         Ok(self.router.without_ended_owners(hub, views).await.pop())
     }
 
-    /// As [`longhaul_partition::Partition::query_entities`], without locks of orchestrations that have ended.
+    /// As [`longhaul_partition::Diagnostics::query_entities`], without locks of orchestrations that have ended.
     ///
     /// # Errors
     /// [`ReadError`].

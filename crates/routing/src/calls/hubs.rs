@@ -14,7 +14,7 @@ use crate::errors::{Failure, ProposeError, ReadError};
 use crate::partition_client::PartitionClient;
 
 impl PartitionClient {
-    /// As [`longhaul_partition::Partition::count`].
+    /// As [`longhaul_partition::Diagnostics::count`].
     ///
     /// # Errors
     /// [`ReadError`].

@@ -54,7 +54,7 @@ impl PartitionClient {
         Ok(self.call(Children(key.clone())).await?)
     }
 
-    /// As [`longhaul_partition::Partition::inspect`].
+    /// As [`longhaul_partition::Diagnostics::inspect`].
     ///
     /// # Errors
     /// [`ReadError`]: also if the partition has no leader, which is then the reason why the instance waits.

@@ -13,7 +13,7 @@ use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 
 impl PartitionClient {
-    /// As [`longhaul_partition::Partition::count_open`].
+    /// As [`longhaul_partition::Diagnostics::count_open`].
     ///
     /// # Errors
     /// [`ReadError`].

@@ -16,7 +16,7 @@ use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 
 impl PartitionClient {
-    /// As [`longhaul_partition::Partition::query_instances`].
+    /// As [`longhaul_partition::Diagnostics::query_instances`].
     ///
     /// # Errors
     /// [`ReadError`].
@@ -34,7 +34,7 @@ impl PartitionClient {
         Ok(self.call(call).await?)
     }
 
-    /// As [`longhaul_partition::Partition::query_ended`].
+    /// As [`longhaul_partition::Diagnostics::query_ended`].
     ///
     /// # Errors
     /// [`ReadError`].
