@@ -33,7 +33,7 @@ pub struct PhrasePart {
     pub kind: PartKind,
     /// The part's text, without markup. A name or quote can contain any character.
     pub text: String,
-    /// What remains of a quote when it is redacted. The server does not send it.
+    /// The text that remains of a quote when it is redacted. The server does not send it.
     #[serde(skip)]
     redacted: Option<Phrase>,
 }

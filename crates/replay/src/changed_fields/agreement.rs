@@ -16,13 +16,13 @@ const COMMON_INPUTS: usize = 5;
 const STEPS_MAX: usize = 200;
 const OBJECTS_MAX: usize = 200;
 
-/// What all checked instances of an orchestration show about the keys in the inputs of its steps.
+/// The evidence from all checked instances of an orchestration about the keys in the inputs of its steps.
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
     steps: BTreeMap<String, Evidence>,
 }
 
-/// What is known about the inputs of the steps with one name.
+/// The evidence about the inputs of the steps with one name.
 #[derive(Debug, Default)]
 struct Evidence {
     old: Shape,

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::testing::history;
 
-/// What an instance has received, and the old and new input of its step.
+/// The text that an instance has received, and the old and new input of its step.
 type Instance<'a> = (&'a str, Value, Value);
 
 /// Returns the fields that are named for the first instance.
