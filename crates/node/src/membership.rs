@@ -299,20 +299,20 @@ pub(crate) async fn first_catalog(meta: &Meta) -> anyhow::Result<watch::Receiver
             .is_some_and(|it| it.level() >= FeatureLevel::BASELINE)
     };
     let first = loop {
-        let arrived = tokio::time::timeout(LOG_INTERVAL, copy.wait_for(is_usable)).await;
-        match arrived {
-            Ok(arrived) => {
-                break arrived
-                    .context("the catalog's replica has stopped")?
-                    .clone();
-            }
+        let arrival = async { copy.wait_for(is_usable).await.map(|it| it.clone()) };
+        match tokio::time::timeout(LOG_INTERVAL, arrival).await {
+            Ok(arrived) => break arrived.context("the catalog's replica has stopped")?,
             Err(_) if meta.status().leader.is_none() => {
                 tracing::warn!("waiting for a majority of the cluster's first nodes");
             }
-            Err(_) => tracing::warn!(
-                "waiting for the cluster to finish its upgrade to {}; start the nodes that are down",
-                Release::V0_5
-            ),
+            // A leader of the previous release does not raise the level while a member is down. An older member that runs would
+            // have called by now.
+            Err(_) => {
+                let raise = Command::RaiseProtocol(FeatureLevel::BASELINE.protocol());
+                if let Err(error) = meta.propose(raise).await {
+                    tracing::warn!(%error, "waiting for the cluster to finish its upgrade to {}", Release::V0_5);
+                }
+            }
         }
     };
     let (sender, catalog) = watch::channel(first.expect("just seen"));

@@ -208,7 +208,7 @@ impl Node {
         let decisions = CatalogDecisions::new(meta.clone(), catalog.clone());
         let hubs = hubs(config, &member, decisions.clone()).await?;
         // Without a majority of the meta group, the node uses the catalog on its disk.
-        let newest = tokio::time::timeout(CONFIRMATION_TIMEOUT, tenants::rename(&decisions)).await;
+        let newest = tokio::time::timeout(CONFIRMATION_TIMEOUT, meta.read()).await;
         let newest = newest.ok().and_then(Result::ok);
         drop(confirm_catalog.send(newest.clone()));
         if let Some(newest) = newest {
@@ -250,9 +250,10 @@ impl Node {
         let recording = node.hubs.clone().record_retention(id, setup.sets_retention);
         node.background
             .add(AbortOnDropHandle::new(tokio::spawn(recording)));
-        node.background.add(AbortOnDropHandle::new(tokio::spawn(
-            tenants::keep_renaming(decisions),
-        )));
+        node.background
+            .add(AbortOnDropHandle::new(tokio::spawn(tenants::rewrite(
+                Arc::new(decisions),
+            ))));
         if let Some(bucket) = &components.bucket {
             let (backup, jobs) = ContinuousBackup::start(config, bucket, &node, data);
             node.background.add(jobs);

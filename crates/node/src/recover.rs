@@ -64,13 +64,21 @@ pub struct Recovery {
 impl Recovery {
     /// Reads the configured data directory and those of `others`, whose nodes must be stopped. Blocks.
     ///
+    /// Reading converts a directory that is older than the baseline, so `allow_conversion` is called for it first.
+    ///
     /// # Errors
-    /// One is in use or damaged, or they are of different clusters.
-    pub fn prepare(others: &[PathBuf], config: &Config, machine: &Machine) -> anyhow::Result<Self> {
+    /// One is in use or damaged, its conversion is not allowed, or they are of different clusters.
+    pub fn prepare(
+        others: &[PathBuf],
+        config: &Config,
+        machine: &Machine,
+        mut allow_conversion: impl FnMut() -> anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
         let dir = &config.node.data_dir;
         let (dirs, has_data) = sources(dir, others)?;
         let survivors = dirs.iter().map(|dir| {
-            Survivor::open(dir, config, machine).with_context(|| dir.display().to_string())
+            Survivor::open(dir, config, machine, &mut allow_conversion)
+                .with_context(|| dir.display().to_string())
         });
         let survivors: Vec<Survivor> = survivors.collect::<Result<_, _>>()?;
         let catalog = newest_catalog(&survivors)?;

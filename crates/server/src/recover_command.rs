@@ -9,7 +9,7 @@ use longhaul_config::Config;
 use longhaul_node::Machine;
 use longhaul_node::data_dir::BEFORE_RECOVERY;
 use longhaul_node::recover::{Losses, Recovery};
-use longhaul_types::PartitionId;
+use longhaul_types::{PartitionId, Release};
 
 use crate::args::RecoverArgs;
 use crate::other_clusters;
@@ -23,7 +23,20 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     let loaded = args.node.load(Config::server())?;
     loaded.print_warnings();
     let (config, machine) = (&loaded.config, &Machine::of_process(&loaded.config));
-    let recovery = Recovery::prepare(&args.others, config, machine)?;
+    let mut has_converted = false;
+    let recovery = Recovery::prepare(&args.others, config, machine, || {
+        let effect = format!(
+            "reading this data converts it, so that releases older than {} can no longer open it",
+            Release::V0_5
+        );
+        ensure!(
+            args.yes || has_converted || agrees(&format!("Warning: {effect}. Continue?"))?,
+            "nothing was changed: {effect}; to preview the recovery, use the release that wrote it, or else answer yes or repeat \
+             the command with --yes"
+        );
+        has_converted = true;
+        Ok(())
+    })?;
     let (mut out, partitions) = (std::io::stdout(), recovery.contents.map.count());
     writeln!(
         out,
@@ -53,8 +66,9 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
         }
     }
     ensure!(
-        args.yes || agrees()?,
-        "nothing was changed; to create the new cluster, answer yes, or repeat the command with --yes"
+        args.yes || agrees("Create a new cluster from this data?")?,
+        "nothing {}was changed; to create the new cluster, answer yes, or repeat the command with --yes",
+        if has_converted { "else " } else { "" }
     );
     let dir = &config.node.data_dir;
     if let Some(error) = block_on(recovery.finish(config, machine))? {
@@ -78,11 +92,11 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn agrees() -> std::io::Result<bool> {
+fn agrees(question: &str) -> std::io::Result<bool> {
     if !std::io::stdin().is_terminal() {
         return Ok(false);
     }
-    eprint!("Create a new cluster from this data? [y/N] ");
+    eprint!("{question} [y/N] ");
     let mut typed = String::new();
     std::io::stdin().read_line(&mut typed)?;
     Ok(matches!(&*typed.trim().to_lowercase(), "y" | "yes"))

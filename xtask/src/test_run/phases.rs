@@ -41,7 +41,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("dashboard", Computes, "the dashboard in a browser, with a fake and a real server", &["ui/test/run.sh"]).needs(NODE).checks(348)
         .inputs(&["ui/", "crates/http-api/", "crates/http-types/", "crates/work-reports/", "crates/demo/", "docs/reference/openapi.json"]),
     // Its workers miss their time limits beside a browser.
-    suite("python", Computes, "the Python SDK, the data of all releases, and upgrades from the previous one", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(753),
+    suite("python", Computes, "the Python SDK, the data of all releases, and upgrades from the previous one", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(756),
     suite("previous-release", Computes, "the SDK scenarios of the previous release", &["tests/releases/previous/run.sh"]).after(&[SERVER, "released-builds"])
         .needs(&["python3", "node", "javac", "mvn", "go"]).checks(1_097).only_in_complete_run(),
     suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)

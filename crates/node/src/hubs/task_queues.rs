@@ -9,6 +9,7 @@ use longhaul_types::HubName;
 use tokio::sync::watch;
 
 use super::{CONFIRMATION_TIMEOUT, HubError, HubRegistry};
+use crate::upgrade::tenants::with_current_names;
 
 /// Lets `task_queues` follow the catalog until the node stops.
 pub(crate) fn follow(catalog: &watch::Receiver<Arc<Catalog>>, task_queues: &TaskQueues) {
@@ -34,7 +35,10 @@ pub(crate) async fn catch_up(newest: &Catalog, task_queues: &TaskQueues) {
 
 fn define(task_queues: &TaskQueues, catalog: &Catalog) {
     let hubs = catalog.hubs.list().filter(|hub| hub.queues.revision() > 0);
-    task_queues.define(hubs.map(|hub| (hub.id, hub.queues.clone())).collect());
+    task_queues.define(
+        hubs.map(|hub| (hub.id, with_current_names(&hub.queues)))
+            .collect(),
+    );
 }
 
 impl HubRegistry {
@@ -51,7 +55,7 @@ impl HubRegistry {
         Ok(newest
             .hubs
             .get(name)
-            .map(|hub| hub.queues.clone())
+            .map(|hub| with_current_names(&hub.queues))
             .unwrap_or_default())
     }
 

@@ -33,12 +33,20 @@ pub(super) struct Survivor {
 }
 
 impl Survivor {
-    pub(super) fn open(dir: &Path, config: &Config, machine: &Machine) -> anyhow::Result<Self> {
+    pub(super) fn open(
+        dir: &Path,
+        config: &Config,
+        machine: &Machine,
+        allow_conversion: impl FnOnce() -> anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
         const NO_MEMBER: &str = "its node has never been a member of a cluster";
         let mut data = DataDir::open(dir, machine.fresh_directory())?;
         let member = data.identity().membership.context(NO_MEMBER)?;
         // Opening the store can write files that older releases cannot read.
-        data.raise_format(Formats::BASELINE.directory)?;
+        if data.identity().format < Formats::BASELINE.directory {
+            allow_conversion()?;
+            data.raise_format(Formats::BASELINE.directory)?;
+        }
         let owner = longhaul_wal::Identity {
             cluster_id: member.cluster_id,
             node_id: member.node.0,

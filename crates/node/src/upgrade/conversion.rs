@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, bail};
 use futures::future::join_all;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::meta;
@@ -20,6 +20,9 @@ use crate::membership::Member;
 
 /// How long another node has to answer. It is longer than the wait after a rejected link.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a running member may take to call this node, including its wait after a rejected link.
+const CALL_WAIT: Duration = Duration::from_secs(6);
 
 /// Pause between two rounds of calls.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
@@ -53,9 +56,13 @@ pub(crate) async fn convert(
     if member.among_others {
         let stored = meta::read_checkpoint(data.catalog_file())
             .context("this node's copy of the catalog cannot be read")?;
-        let majority = wait_for_majority(member, stored.as_deref(), links);
-        let agreed = unless_older(links, majority).await;
-        agreed.context("the data directory was not converted, so its release can still open it")?;
+        tokio::select! {
+            biased;
+            node = links.older_member() => {
+                bail!("{}; the data directory was not converted, so its release can still open it", Rejection::Older(node));
+            }
+            () = wait_for_majority(member, stored.as_deref(), links) => {}
+        }
     }
     data.raise_format(Formats::BASELINE.directory)?;
     tracing::info!(
@@ -67,22 +74,30 @@ pub(crate) async fn convert(
     Ok(())
 }
 
-/// Waits for `step`, which a member that is older than the baseline could hold up forever.
+/// Waits for the node's first `catalog` at the baseline level, which a member that is older than that could hold up forever.
 ///
 /// # Errors
 /// Such a member has called this node. The error has the upgrade step.
 pub(crate) async fn unless_older<T>(
     links: &dyn Links,
-    step: impl Future<Output = T>,
+    catalog: impl Future<Output = T>,
 ) -> anyhow::Result<T> {
     tokio::select! {
         biased;
-        done = step => Ok(done),
-        node = links.older_member() => Err(anyhow!(Rejection::Older(node))),
+        catalog = catalog => Ok(catalog),
+        node = links.older_member() => bail!(
+            "{}; this node is already a member, so start it on {} with the same data directory in the meantime",
+            Rejection::Older(node),
+            Release::V0_5
+        ),
     }
 }
 
 async fn wait_for_majority(member: &Member, stored: Option<&Catalog>, links: &dyn Links) {
+    if stored.is_none() || member.locate_others(stored).is_empty() {
+        // A killed node's file may lack the nodes that joined last. They know this one, and call it.
+        sleep(CALL_WAIT).await;
+    }
     let mut logged = Instant::now();
     loop {
         let others = member.locate_others(stored);
@@ -99,7 +114,7 @@ async fn wait_for_majority(member: &Member, stored: Option<&Catalog>, links: &dy
             tracing::warn!(
                 missing = ?BTreeSet::from_iter(missing.map(|(node, _)| node.0)),
                 "waiting to convert the data directory until a majority of the nodes runs {} or later, and none runs an older \
-                 release; start the other nodes on {}",
+                 release; start the other nodes on {}, or start the old release and remove those that are lost",
                 Release::V0_5,
                 Release::Current
             );

@@ -1,14 +1,14 @@
 //! Moves tenant settings from the names of release 0.3 to today's names.
 //!
 //! With `id-prefix::`, that release put the entity `@agent@acme:7` in the tenant `@agent@acme`. Its tenant is now `acme`. Release 0.5
-//! keeps the old names and lets `acme` inherit their settings. The same rule is applied here, so the rewritten settings have the same
-//! effect in both releases, and a rollback is unaffected.
+//! keeps the old names, and lets `acme` inherit their settings. After a rollback, scripts may change them again, so they are only
+//! rewritten once the upgrade is finalized. Until then, the same rule is applied in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use longhaul_cluster::catalog::{Catalog, Command};
-use longhaul_limiter::{Change, Definition, TenantSettings};
+use longhaul_cluster::catalog::Command;
+use longhaul_limiter::{Change, Definition, HubQueues, TenantSettings};
 use longhaul_types::FeatureLevel;
 
 use crate::hubs::Decisions;
@@ -16,57 +16,63 @@ use crate::hubs::Decisions;
 /// Pause before a change is proposed again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Returns the newest catalog, after rewriting its old tenant names.
-///
-/// # Errors
-/// The meta group is not available.
-pub(crate) async fn rename(decisions: &dyn Decisions) -> Result<Arc<Catalog>, String> {
+/// Returns the task queues as they will be after the rewrite, but with their present revision.
+pub(crate) fn with_current_names(stored: &Arc<HubQueues>) -> Arc<HubQueues> {
+    let Some(renaming) = renaming(stored) else {
+        return stored.clone();
+    };
+    let mut content = stored.content();
+    content.queues.extend(renaming.queues);
+    Arc::new(HubQueues::stored(
+        stored.revision(),
+        stored.sorted_at(),
+        content,
+    ))
+}
+
+/// Waits until the upgrade is finalized, and rewrites all old names. That includes those in a restored catalog.
+pub(crate) async fn rewrite(decisions: Arc<dyn Decisions>) {
+    let mut catalog = decisions.catalog();
+    if catalog
+        .wait_for(|it| it.level() >= FeatureLevel::V0_6)
+        .await
+        .is_err()
+    {
+        return;
+    }
     loop {
-        let newest = decisions.newest().await?;
-        let changes = changes(&newest);
+        let now = catalog.borrow().clone();
+        let changes = Vec::from_iter(now.hubs.list().filter_map(|hub| {
+            Some(Command::ChangeQueues {
+                change: renaming(&hub.queues)?,
+                hub: hub.name.clone(),
+                base: Some(hub.queues.revision()),
+            })
+        }));
         if changes.is_empty() {
-            return Ok(newest);
+            return;
         }
         for change in changes {
             // It is rejected if another node has come first.
-            decisions.decide(change).await?;
-        }
-    }
-}
-
-/// Rewrites old names for as long as a node of the previous release can still store them.
-pub(crate) async fn keep_renaming(decisions: impl Decisions) {
-    let mut catalog = decisions.catalog();
-    loop {
-        let now = catalog.borrow_and_update().clone();
-        if !changes(&now).is_empty() {
-            if let Err(error) = rename(&decisions).await {
+            if let Err(error) = decisions.decide(change).await {
                 tracing::debug!(%error, "cannot rename old tenants; retrying in 1 s");
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        } else if now.level() >= FeatureLevel::V0_6 || catalog.changed().await.is_err() {
-            return;
         }
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
-fn changes(catalog: &Catalog) -> Vec<Command> {
-    let changes = catalog.hubs.list().filter_map(|hub| {
-        let queues = hub.queues.all().filter_map(|queue| {
-            let renamed = renamed(&queue.name, &queue.definition)?;
-            Some((queue.name.clone(), Some(renamed)))
-        });
-        let change = Change {
-            queues: queues.collect(),
-            pause: None,
-        };
-        (!change.queues.is_empty()).then(|| Command::ChangeQueues {
-            hub: hub.name.clone(),
-            base: Some(hub.queues.revision()),
-            change,
-        })
+/// Returns the change that removes the old names, or `None` if there are none.
+fn renaming(stored: &HubQueues) -> Option<Change> {
+    let queues = stored.all().filter_map(|queue| {
+        let renamed = renamed(&queue.name, &queue.definition)?;
+        Some((queue.name.clone(), Some(renamed)))
     });
-    changes.collect()
+    let change = Change {
+        queues: queues.collect(),
+        pause: None,
+    };
+    (!change.queues.is_empty()).then_some(change)
 }
 
 /// Returns the settings without old names, or `None` if they have none.
@@ -87,6 +93,9 @@ fn renamed(queue: &str, stored: &Definition) -> Option<Definition> {
         merged.limits.rate = own.limits.rate.or(rate);
         merged.limits.concurrency = own.limits.concurrency.or(concurrency);
         merged.weight = own.weight.or(lowest(merged.weight, weight));
+        if *merged == TenantSettings::default() {
+            tenants.remove(tenant);
+        }
     }
     renamed
 }
@@ -102,7 +111,7 @@ mod tests {
     use super::*;
     use crate::hubs::testing::{Decided, name};
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn tenants_keep_the_settings_of_their_old_names() {
         let settings = |value: u32| TenantSettings {
             weight: Some(value),
@@ -150,9 +159,31 @@ mod tests {
                 decided.decide(command).await.expect("decided");
             }
 
-            let catalog = rename(&*decided).await.expect("renamed");
-            let queues = &catalog.hubs.get(&name("orders")).expect("created").queues;
-            let found = &queues.get(queue).expect(queue).definition;
+            let stored = || {
+                decided
+                    .catalog()
+                    .borrow()
+                    .hubs
+                    .get(&name("orders"))
+                    .expect("created")
+                    .queues
+                    .clone()
+            };
+            let before = stored();
+            let mut rewriting = std::pin::pin!(rewrite(decided.clone()));
+            let waited = tokio::time::timeout(10 * RETRY_PAUSE, &mut rewriting).await;
+            assert!(
+                waited.is_err() && stored() == before,
+                "a rollback is still possible"
+            );
+            let finalize = Command::RaiseProtocol(FeatureLevel::V0_6.protocol());
+            decided.decide(finalize).await.expect("decided");
+            rewriting.await;
+
+            let (after, in_memory) = (stored(), with_current_names(&before));
+            assert_eq!(in_memory.content(), after.content());
+            assert_eq!(in_memory.revision(), before.revision());
+            let found = &after.get(queue).expect(queue).definition;
             let limits = Limits {
                 instances: expected.filter(|_| tenant == "own"),
                 ..expected.map(settings).unwrap_or_default().limits
@@ -160,7 +191,6 @@ mod tests {
             assert_eq!(found.limits_of(tenant), limits, "{queue} {key} {tenant}");
             assert_eq!(found.weight_of(tenant), expected.unwrap_or(1));
             assert_eq!(found.entity_prefixed_tenants(queue).next(), None);
-            assert_eq!(rename(&*decided).await, Ok(catalog), "only once");
         }
     }
 }

@@ -259,6 +259,39 @@ def test_a_node_that_skips_a_release_exits_and_leaves_its_directory_unchanged(re
         _check_what_goes_on(node, written.described["then"])
 
 
+def test_a_new_node_among_older_ones_exits_and_can_start_on_the_previous_release(released: Path, tmp_path: Path):
+    with recorded_cluster(data_directory("0.4.0/cluster-stopped"), tmp_path) as nodes:
+        _start(nodes, released, LONGHAUL_NODE__COMPATIBLE_WITH="0.4", **KEEP)
+        new = Node(tmp_path, "node-4", binary())
+        new.configure(nodes)
+        new.advertise()
+        ended = subprocess.run(new.command(), env=new.environment, capture_output=True, text=True, timeout=60, check=False)
+        assert ended.returncode != 0 and f"start it on {PREVIOUS} with the same data directory" in ended.stdout + ended.stderr, ended
+        try:
+            _start([new], released, **new.environment)
+        finally:
+            new.kill()
+
+
+def test_a_node_is_upgraded_although_a_lost_member_kept_the_previous_upgrade_from_ending(released: Path, tmp_path: Path):
+    written = data_directory("0.4.0/cluster-stopped")
+    with recorded_cluster(written, tmp_path) as (first, second, _lost):
+        _start([first, second], released, **KEEP)
+        assert _format(second) == 4
+        second.stop()
+        _start([second], binary(), **KEEP)
+        assert stored_by(second) == written.described["readable"]
+
+
+def test_a_declined_recovery_does_not_convert_an_old_directory(tmp_path: Path):
+    data_directory("0.4.0/node-stopped").unpack(tmp_path)
+    before = _files(tmp_path / "data")
+    declined = subprocess.run([binary(), "recover", "--data", tmp_path / "data"], stdin=subprocess.DEVNULL, capture_output=True,
+                              text=True, timeout=60, check=False)
+    assert declined.returncode != 0 and "nothing was changed: reading this data converts it" in declined.stderr, declined
+    assert _files(tmp_path / "data") == before
+
+
 def test_the_previous_release_names_the_format_of_data_that_it_cannot_read(released: Path, tmp_path: Path):
     backup = tmp_path / "backup"
     node = Node(tmp_path, "node-1", binary())
