@@ -3,7 +3,7 @@
 //!
 //! All of them run `count` steps, one after the other or all at once, and complete with the number of steps as output.
 //! They read the [`Plan`] from the instance's input, so that a worker in any process can run them.
-//! The exception is [`CHAIN`], whose input and output are each a [`Document`].
+//! The exception is `CHAIN`, whose input and output are each a `Document`.
 
 mod chain;
 pub(super) mod counter;

@@ -40,7 +40,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Offers the [early turn](crate::EarlyTurns) that begins with the message of a command, unless one of the commands that are applied
+    /// Offers the early turn that begins with the message of a command, unless one of the commands that are applied
     /// `before` it may reach the instance. Returns whether it has.
     pub fn offer_early<'a>(
         &mut self,
@@ -77,7 +77,7 @@ impl Dispatcher {
     }
 
     /// Queues an item with the time since which it has been ready, unless it is known or its record does not have it. Returns an
-    /// activity that is withheld. A turn that is not due yet is [released](crate::Effects::released).
+    /// activity that is withheld. A turn that is not due yet is released.
     pub fn offer_stored(
         &mut self,
         tables: &mut dyn Tables,
