@@ -61,7 +61,7 @@ impl AuditNotes {
         self.push(action, None, Some(object));
     }
 
-    /// Notes all objects to which the call does `action`, in the place of those that an earlier attempt has noted.
+    /// Notes all objects to which the call does `action`, replacing those that an earlier attempt has noted.
     pub fn objects(&self, action: &'static str, objects: impl IntoIterator<Item = String>) {
         self.edit(|noted| noted.changes.retain(|change| change.action != action));
         for object in objects {

@@ -216,7 +216,7 @@ mod tests {
             .needs;
         let rejected = caller(Some(Role::Reader)).check(start, "orders");
         assert_eq!(
-            rejected.expect_err("refused").0,
+            rejected.expect_err("rejected").0,
             "permission denied: a caller without a credential needs the \"start\" permission \
              on task hub \"orders\" (granted: read)"
         );
@@ -226,7 +226,7 @@ mod tests {
             .needs;
         let rejected = caller(Some(Role::Operator)).check(backup, "");
         assert_eq!(
-            rejected.expect_err("refused").0,
+            rejected.expect_err("rejected").0,
             "permission denied: a caller without a credential needs the \"own\" permission \
              on the cluster (granted: observe, operate)"
         );

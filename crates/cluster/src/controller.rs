@@ -195,7 +195,7 @@ pub fn steps(catalog: &Catalog, observed: &Observed, config: &Config) -> Vec<Ste
     }
     steps.extend(split);
     steps.extend(pass.transfers());
-    steps.extend(pass.relief());
+    steps.extend(pass.relieve_busy_node());
     steps.extend(pass.departures());
     steps
 }

@@ -385,11 +385,11 @@ impl Forming {
         }
         let asked = self.others().map(|peer| async {
             let asked = self.transport.describe(&peer.address);
-            let answer = match time::timeout(DESCRIBE_TIMEOUT, asked).await {
-                Ok(answer) => answer.map_err(|failure| failure.to_string()),
+            let response = match time::timeout(DESCRIBE_TIMEOUT, asked).await {
+                Ok(response) => response.map_err(|failure| failure.to_string()),
                 Err(_) => Err("no response in time".to_owned()),
             };
-            Seen { peer, answer }
+            Seen { peer, response }
         });
         let seen = join_all(asked).await;
         let names: Vec<_> = self.peers.iter().map(|peer| peer.name.clone()).collect();
@@ -424,8 +424,8 @@ impl Forming {
             let asked = self
                 .transport
                 .join(&peer.address, self.handler.me().clone());
-            let answer = time::timeout(JOIN_TIMEOUT, asked).await;
-            match answer {
+            let response = time::timeout(JOIN_TIMEOUT, asked).await;
+            match response {
                 Ok(Ok(admitted)) => {
                     self.handler.adopt(Record::admitted(admitted))?;
                     return Ok(true);

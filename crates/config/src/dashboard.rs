@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_traces_have_a_place_for_the_trace() {
+    fn links_to_traces_have_a_placeholder_for_the_trace() {
         let url = "https://jaeger.example/trace/{traceId}";
         assert_eq!(
             TraceUrl::from_text(url),

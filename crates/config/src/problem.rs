@@ -1,4 +1,4 @@
-//! Errors in a configuration, with the place where each was made.
+//! Errors in a configuration, with the location where each was made.
 
 use std::fmt;
 

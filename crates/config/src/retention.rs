@@ -200,9 +200,9 @@ impl HubAges {
         let mut ages = Self::default();
         let entries = text.split(',').map(str::trim);
         for entry in entries.filter(|entry| !entry.is_empty()) {
-            let (place, age) = entry.split_once('=')?;
-            let place = place.trim();
-            let (hub, name) = place.split_once(':').unwrap_or((place, DEFAULT));
+            let (scope, age) = entry.split_once('=')?;
+            let scope = scope.trim();
+            let (hub, name) = scope.split_once(':').unwrap_or((scope, DEFAULT));
             ages.of(hub)?.give(name, Age::from_text(age.trim())?)?;
         }
         Some(ages)

@@ -192,14 +192,14 @@ impl Loaded {
                 return problems.push(Problem(format!("{}: {error}", path.display())));
             }
         };
-        let place = |span: Range<usize>| Origin::File {
+        let location = |span: Range<usize>| Origin::File {
             path: path.to_owned(),
             line: text[..span.start].matches('\n').count() + 1,
         };
         for (section, values) in document.get_ref() {
             let Some(values) = values.get_ref().as_table() else {
                 let keys = keys::all().map(|key| key.path.to_owned());
-                problems.push(unknown(&place(section.span()), section.get_ref(), keys));
+                problems.push(unknown(&location(section.span()), section.get_ref(), keys));
                 continue;
             };
             if !super::settings::SECTIONS
@@ -210,12 +210,12 @@ impl Loaded {
                     .iter()
                     .map(|known| format!("[{}]", known.name));
                 let found = format!("[{}]", section.get_ref());
-                problems.push(unknown(&place(section.span()), &found, names));
+                problems.push(unknown(&location(section.span()), &found, names));
                 continue;
             }
             for (name, value) in values {
                 let name_path = format!("{}.{}", section.get_ref(), name.get_ref());
-                let origin = place(name.span());
+                let origin = location(name.span());
                 match keys::find(&name_path) {
                     Some(key) => {
                         let set = (key.set_toml)(&mut self.config, value.get_ref());
@@ -368,10 +368,10 @@ fn ambiguous_duration(key: &Key, origin: &Origin, texts: Vec<&str>) -> Option<Pr
     Some(Problem(format!("{origin}: {}: {ambiguous}", key.path)))
 }
 
-fn unknown(place: &Origin, name: &str, known: impl Iterator<Item = String>) -> Problem {
+fn unknown(location: &Origin, name: &str, known: impl Iterator<Item = String>) -> Problem {
     let name = excerpt::of(name);
     Problem(format!(
-        "{place}: there is no {name}{}",
+        "{location}: there is no {name}{}",
         did_you_mean(&name, known)
     ))
 }
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn ambiguous_durations_are_rejected_with_both_spellings() {
-        for (text, variables, place) in [
+        for (text, variables, location) in [
             (
                 "[backup]\nkeep = '6M'",
                 &[][..],
@@ -447,9 +447,9 @@ mod tests {
                 "LONGHAUL_RETENTION__HUBS: retention.hubs",
             ),
         ] {
-            let error = parse(text, variables).expect_err(place).to_string();
+            let error = parse(text, variables).expect_err(location).to_string();
             let expected =
-                format!("{place}: \"6M\" is ambiguous; write 6m for minutes, or 6months");
+                format!("{location}: \"6M\" is ambiguous; write 6m for minutes, or 6months");
             assert!(error.contains(&expected), "{error}");
         }
         let unrelated = parse("[node]\ndata_dir = '6M'", &[]).expect("valid");

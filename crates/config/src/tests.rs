@@ -26,7 +26,7 @@ fn read(file: &str, variables: &[(&str, &str)]) -> Result<Loaded, ConfigError> {
 /// the entry.
 #[track_caller]
 fn check_problems(file: &str, variables: &[(&str, &str)], expected: &[&[&str]]) {
-    let error = read(file, variables).expect_err("must be refused");
+    let error = read(file, variables).expect_err("must be rejected");
     assert_eq!(error.problems.len(), expected.len(), "{error}");
     for (problem, parts) in error.problems.iter().zip(expected) {
         let problem = problem.to_string();
@@ -199,7 +199,7 @@ fn unknown_keys_are_named_with_their_line_and_the_nearest() {
 }
 
 #[test]
-fn bad_values_are_named_with_their_place_and_what_is_expected() {
+fn bad_values_are_named_with_their_location_and_what_is_expected() {
     check_problems(
         "[node]\nshutdown_grace = \"5 parsecs\"\n",
         &[],

@@ -96,7 +96,7 @@ where
             waiting: None,
         });
         AdmittedFuture {
-            answer: self.service.call(request),
+            response: self.service.call(request),
             _permit: permit,
         }
     }
@@ -107,7 +107,7 @@ type Held = Arc<Mutex<Option<Permit>>>;
 
 /// The pending response. The message's memory is released when this is dropped.
 pub struct AdmittedFuture<F> {
-    answer: F,
+    response: F,
     _permit: Held,
 }
 
@@ -115,7 +115,7 @@ impl<F: Future + Unpin> Future for AdmittedFuture<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
-        Pin::new(&mut self.get_mut().answer).poll(cx)
+        Pin::new(&mut self.get_mut().response).poll(cx)
     }
 }
 

@@ -98,7 +98,7 @@ pub(crate) fn request(
 
 /// Converts an event from the inbox of an orchestration that uses this protocol. Results from entities become external
 /// events; other events stay as they are.
-pub(crate) fn answer(event: &Bytes) -> Bytes {
+pub(crate) fn result_as_event(event: &Bytes) -> Bytes {
     let Ok(decoded) = HistoryEvent::decode(event.clone()) else {
         return event.clone();
     };
@@ -107,7 +107,7 @@ pub(crate) fn answer(event: &Bytes) -> Bytes {
         exception_type: None,
         failure_details: None,
     };
-    let (id, answered) = match decoded.event_type {
+    let (id, response) = match decoded.event_type {
         Some(EventType::EntityOperationCompleted(completed)) => {
             (completed.request_id, done(completed.output))
         }
@@ -116,17 +116,17 @@ pub(crate) fn answer(event: &Bytes) -> Bytes {
         }
         Some(EventType::EntityOperationFailed(failed)) => {
             let details = failed.failure_details.unwrap_or_default();
-            let answered = EntityResponse {
+            let response = EntityResponse {
                 // Durable Functions in the process of the host send and expect the serialized exception here.
                 result: Some(details.error_message.clone()),
                 exception_type: Some(details.error_type.clone()),
                 failure_details: Some(failure(details)),
             };
-            (failed.request_id, answered)
+            (failed.request_id, response)
         }
         Some(_) | None => return event.clone(),
     };
-    let input = serde_json::to_string(&answered).expect("texts can be written");
+    let input = serde_json::to_string(&response).expect("texts can be written");
     let raised = EventType::EventRaised(EventRaisedEvent {
         name: id,
         input: Some(input),
@@ -140,7 +140,7 @@ pub(crate) fn answer(event: &Bytes) -> Bytes {
 
 /// Converts a result that an entity's client has sent as an external event to an EntityOperationCompleted or
 /// EntityOperationFailed event. Returns `None` for any other event.
-pub(crate) fn plain_answer(event: &Bytes) -> Option<Bytes> {
+pub(crate) fn plain_result(event: &Bytes) -> Option<Bytes> {
     let event = HistoryEvent::decode(event.clone()).ok()?;
     let Some(EventType::EventRaised(EventRaisedEvent {
         name: request_id,
@@ -149,20 +149,20 @@ pub(crate) fn plain_answer(event: &Bytes) -> Option<Bytes> {
     else {
         return None;
     };
-    let answered: EntityResponse = serde_json::from_str(&input?).ok()?;
-    let failure = match (answered.failure_details, answered.exception_type) {
+    let response: EntityResponse = serde_json::from_str(&input?).ok()?;
+    let failure = match (response.failure_details, response.exception_type) {
         (Some(failure), _) => Some(details(failure)),
         (None, Some(error_type)) => Some(TaskFailureDetails {
             error_type,
-            error_message: answered.result.clone().unwrap_or_default(),
+            error_message: response.result.clone().unwrap_or_default(),
             ..Default::default()
         }),
         (None, None) => None,
     };
-    let answer = match failure {
+    let event_type = match failure {
         None => EventType::EntityOperationCompleted(EntityOperationCompletedEvent {
             request_id,
-            output: answered.result,
+            output: response.result,
         }),
         Some(_) => EventType::EntityOperationFailed(EntityOperationFailedEvent {
             request_id,
@@ -170,7 +170,7 @@ pub(crate) fn plain_answer(event: &Bytes) -> Option<Bytes> {
         }),
     };
     let event = HistoryEvent {
-        event_type: Some(answer),
+        event_type: Some(event_type),
         ..event
     };
     Some(event.encode_to_vec().into())
@@ -275,10 +275,10 @@ mod tests {
     }
 
     #[test]
-    fn answers_of_entities_become_external_events_and_nothing_else_does() {
+    fn results_of_entities_become_external_events_and_nothing_else_does() {
         let at = Timestamp::EPOCH;
         let raised = |event: Bytes| {
-            let event = HistoryEvent::decode(answer(&event)).expect("decodes");
+            let event = HistoryEvent::decode(result_as_event(&event)).expect("decodes");
             match event.event_type {
                 Some(EventType::EventRaised(raised)) => (raised.name, raised.input),
                 other => panic!("{other:?}"),
@@ -303,13 +303,13 @@ mod tests {
             ),
         ];
         for (event, json) in cases {
-            let classic = answer(&event);
+            let classic = result_as_event(&event);
             assert_eq!(raised(event), ("7b1e".to_owned(), Some(json.to_owned())));
-            let plain = plain_answer(&classic).expect("an answer");
-            assert_eq!(answer(&plain), classic, "there and back");
+            let plain = plain_result(&classic).expect("a response");
+            assert_eq!(result_as_event(&plain), classic, "there and back");
         }
         let other = event::event_raised(at, "Paid", None);
-        assert_eq!(answer(&other), other);
-        assert_eq!(plain_answer(&other), None);
+        assert_eq!(result_as_event(&other), other);
+        assert_eq!(plain_result(&other), None);
     }
 }

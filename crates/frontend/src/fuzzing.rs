@@ -24,7 +24,7 @@ use crate::paging::{Key, Listing};
 use crate::rpc::Rpc;
 use crate::validation::RuleViolation;
 use crate::validation::fields::{
-    ABANDON_TOKEN, ANSWER_ID, BATCH_TOKEN, ENTITY_ID, HISTORY_ID, INSTANCE_ID, ORCHESTRATION_ID,
+    ABANDON_TOKEN, BATCH_TOKEN, COMPLETION_ID, ENTITY_ID, HISTORY_ID, INSTANCE_ID, ORCHESTRATION_ID,
 };
 
 /// Context of a call: everything except its message.
@@ -266,7 +266,7 @@ fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, S
     let limits = &around.limits;
     let without_token = |token: &str, id: &str| -> Result<(), RuleViolation> {
         if token.is_empty() {
-            ANSWER_ID.orchestration(around.hub, id)?;
+            COMPLETION_ID.orchestration(around.hub, id)?;
         }
         Ok(())
     };
@@ -274,7 +274,7 @@ fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, S
         Rpc::CompleteOrchestratorTask => {
             let response: OrchestratorResponse = decode(message)?;
             without_token(&response.completion_token, &response.instance_id)?;
-            Asked::Turn(from_proto::answer(response, around.now, limits))
+            Asked::Turn(from_proto::turn_response(response, around.now, limits))
         }
         Rpc::CompleteActivityTask => {
             let response: ActivityResponse = decode(message)?;
@@ -285,7 +285,7 @@ fn of_worker(rpc: Rpc, message: &[u8], around: &Surroundings) -> Result<Asked, S
             let result: EntityBatchResult = decode(message)?;
             BATCH_TOKEN.required(&result.completion_token)?;
             // Nothing of a rejected completion is committed.
-            Asked::Batch(from_proto::batch_answer(result, limits).unwrap_or_default())
+            Asked::Batch(from_proto::batch_response(result, limits).unwrap_or_default())
         }
         Rpc::GetWorkItems => Asked::Work(Box::new(from_proto::session_spec(
             decode(message)?,

@@ -32,7 +32,7 @@ impl LargePayloadPurge for LargePayloads {
         request: Request<SetLargePayloadAutoPurgeRequest>,
     ) -> Result<Response<SetLargePayloadAutoPurgeResponse>, Status> {
         self.0
-            .answer(Rpc::SetLargePayloadAutoPurge, self.set(request))
+            .respond(Rpc::SetLargePayloadAutoPurge, self.set(request))
             .await
     }
 
@@ -41,7 +41,7 @@ impl LargePayloadPurge for LargePayloads {
         request: Request<GetLargePayloadTombstonesRequest>,
     ) -> Result<Response<GetLargePayloadTombstonesResponse>, Status> {
         self.0
-            .answer(Rpc::GetLargePayloadTombstones, self.get(request))
+            .respond(Rpc::GetLargePayloadTombstones, self.get(request))
             .await
     }
 
@@ -50,7 +50,7 @@ impl LargePayloadPurge for LargePayloads {
         request: Request<ReportLargePayloadPurgeResultsRequest>,
     ) -> Result<Response<ReportLargePayloadPurgeResultsResponse>, Status> {
         self.0
-            .answer(Rpc::ReportLargePayloadPurgeResults, self.report(request))
+            .respond(Rpc::ReportLargePayloadPurgeResults, self.report(request))
             .await
     }
 }

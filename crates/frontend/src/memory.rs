@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn answers_wait_for_room_in_their_order() {
+    async fn completions_wait_for_room_in_their_order() {
         let memory = MessageMemory::new(100);
         let mut first = memory.clone().wait_for(80).await;
         first.arrived();

@@ -27,14 +27,14 @@ pub(crate) struct Meters {
 }
 
 struct CallMeter {
-    answered_ok: Counter,
+    responded_ok: Counter,
     duration: Histogram,
 }
 
 impl Meters {
     pub(crate) fn register() -> Self {
         let by_rpc = Rpc::ALL.iter().map(|rpc| CallMeter {
-            answered_ok: counter!(REQUESTS, "rpc" => rpc.name(), "code" => code_name(Code::Ok)),
+            responded_ok: counter!(REQUESTS, "rpc" => rpc.name(), "code" => code_name(Code::Ok)),
             duration: histogram!(DURATION, "rpc" => rpc.name()),
         });
         Self {
@@ -47,11 +47,11 @@ impl Meters {
     }
 
     /// Records the status code and the duration of a call.
-    pub(crate) fn answered(&self, rpc: Rpc, code: Code, after: Duration) {
+    pub(crate) fn responded(&self, rpc: Rpc, code: Code, after: Duration) {
         let meter = &self.by_rpc[rpc as usize];
         meter.duration.record(after);
         match code {
-            Code::Ok => meter.answered_ok.increment(1),
+            Code::Ok => meter.responded_ok.increment(1),
             _ => counter!(REQUESTS, "rpc" => rpc.name(), "code" => code_name(code)).increment(1),
         }
     }

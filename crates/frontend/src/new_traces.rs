@@ -12,8 +12,8 @@ pub(crate) fn start(percent: u32, seed: impl FnOnce() -> String) -> Option<Bytes
 }
 
 /// Starts a trace for each orchestration that an entity, such as a schedule, starts without one.
-pub(crate) fn start_in_batch(answer: &mut BatchResponse, percent: u32, completion_token: &str) {
-    for (index, action) in answer.actions.iter_mut().enumerate() {
+pub(crate) fn start_in_batch(completion: &mut BatchResponse, percent: u32, completion_token: &str) {
+    for (index, action) in completion.actions.iter_mut().enumerate() {
         if let EntityAction::Start { trace, .. } = action
             && trace.is_none()
         {

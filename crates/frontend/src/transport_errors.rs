@@ -146,10 +146,10 @@ mod tests {
         type Future = BoxFuture<tonic::Response<CreateInstanceResponse>, Status>;
 
         fn call(&mut self, _: tonic::Request<CreateInstanceRequest>) -> Self::Future {
-            let answer = self.0.clone();
+            let rejection = self.0.clone();
             Box::pin(async {
-                let answered = tonic::Response::new(CreateInstanceResponse::default());
-                answer.map_or(Ok(answered), Err)
+                let response = tonic::Response::new(CreateInstanceResponse::default());
+                rejection.map_or(Ok(response), Err)
             })
         }
     }
@@ -180,12 +180,12 @@ mod tests {
         bytes
     }
 
-    async fn code(body: Vec<u8>, answer: Option<Status>) -> Code {
+    async fn code(body: Vec<u8>, rejection: Option<Status>) -> Code {
         let mut request = Request::new(Full::new(Bytes::from(body)));
         *request.method_mut() = Method::POST;
         let content = HeaderValue::from_static("application/grpc");
         request.headers_mut().insert(CONTENT_TYPE, content);
-        let Ok(response) = MapTransportErrors(Told(answer)).call(request).await;
+        let Ok(response) = MapTransportErrors(Told(rejection)).call(request).await;
         Status::from_header_map(response.headers()).map_or(Code::Ok, |status| status.code())
     }
 
@@ -200,16 +200,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_method_answers_is_left_alone() {
+    async fn what_a_method_returns_is_left_alone() {
         assert_eq!(code(well_formed(), None).await, Code::Ok);
-        for answer in [
+        for rejection in [
             status::fault("broken"),
             status::draining(),
             Status::invalid_argument("x"),
             Status::not_found("x"),
         ] {
-            let expected = answer.code();
-            assert_eq!(code(well_formed(), Some(answer)).await, expected);
+            let expected = rejection.code();
+            assert_eq!(code(well_formed(), Some(rejection)).await, expected);
         }
     }
 

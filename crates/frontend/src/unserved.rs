@@ -1,4 +1,4 @@
-//! The answer to calls that Longhaul does not serve.
+//! The response to calls that Longhaul does not serve.
 
 use tonic::Status;
 

@@ -125,8 +125,8 @@ async fn give_back(router: Router, hub: HubId, kind: WorkKind, token: String) {
     let request = ReleaseOrchestrationWorkItemRequest {
         completion_token: token,
     };
-    let answer = ForwardedCompletion::new(hub, kind, request.encode_to_vec().into());
-    if let Err(error) = client.complete(answer).await {
+    let completion = ForwardedCompletion::new(hub, kind, request.encode_to_vec().into());
+    if let Err(error) = client.complete(completion).await {
         // The item is offered again when the worker stream ends.
         tracing::debug!(
             %error,

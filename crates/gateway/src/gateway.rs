@@ -1,7 +1,7 @@
 //! The ports for clients, through the life of a node.
 //!
 //! ```text
-//! BoundGateway ─ open ─► Gateway: probes answer ─ attach, serve ─► GrpcPort: calls are accepted ─ drain ─► only probes answer
+//! BoundGateway ─ open ─► Gateway: probes respond ─ attach, serve ─► GrpcPort: calls are accepted ─ drain ─► only probes respond
 //! ```
 
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub struct Gateway {
     pub gate: Gate,
     /// The sources of `/metrics`.
     pub metrics: Metrics,
-    /// The HTTP API, which answers once it is opened.
+    /// The HTTP API, which responds once it is opened.
     pub api: LateApi,
     /// The settings that programs need to connect.
     pub connecting: Connecting,
@@ -380,7 +380,7 @@ fn about(ports: &Ports, data: &DataDir, config: &Config, connecting: Connecting)
     }
 }
 
-/// Returns a callback by which workers that answer no pings get no new work items until they answer again.
+/// Returns a callback by which workers that stop responding to pings get no new work items until they respond again.
 fn on_responsiveness(streams: WorkerStreams) -> OnResponsiveness {
     Arc::new(move |connection, responsiveness| {
         streams.set_responsive(connection, responsiveness == Responsiveness::Responsive);

@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn a_value_that_is_no_key_is_not_shown() {
         let rejected = add_headers(&mut HeaderMap::new(), &of(&[(KEY, "two\nlines")]));
-        let rejected = rejected.expect_err("refused");
+        let rejected = rejected.expect_err("rejected");
         assert_eq!(rejected.code(), tonic::Code::Unauthenticated);
         assert!(!rejected.message().contains("lines"), "{rejected}");
     }

@@ -1,4 +1,4 @@
-//! The ports of a standby: probes and metrics answer, and every call is told to try again.
+//! The ports of a standby: probes and metrics respond, and every call is told to try again.
 
 use anyhow::Context;
 use axum::Router;

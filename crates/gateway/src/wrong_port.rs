@@ -100,20 +100,20 @@ mod tests {
         let routes = Router::new()
             .fallback(any(|| async { "a page" }))
             .layer(from_fn_with_state(elsewhere, redirect_grpc));
-        let answer = |content_type: &'static str| {
+        let call = |content_type: &'static str| {
             let request = Request::post("/TaskHubSidecarService/Hello")
                 .header(header::CONTENT_TYPE, content_type)
                 .body(Body::empty());
             routes.clone().oneshot(request.expect("valid"))
         };
-        let answered = answer("application/grpc+proto").await.expect("answered");
-        let status = tonic::Status::from_header_map(answered.headers()).expect("a status");
+        let response = call("application/grpc+proto").await.expect("a response");
+        let status = tonic::Status::from_header_map(response.headers()).expect("a status");
         assert_eq!(status.code(), tonic::Code::Unimplemented);
         assert!(
             status.message().contains("Endpoint=http://localhost:8080"),
             "{status}"
         );
-        let answered = answer("application/json").await.expect("answered");
-        assert!(tonic::Status::from_header_map(answered.headers()).is_none());
+        let response = call("application/json").await.expect("a response");
+        assert!(tonic::Status::from_header_map(response.headers()).is_none());
     }
 }

@@ -1,6 +1,6 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
 //! from the disk, limiting held logs, the disk reserve for the next start, sharing the names of held entities, and looking
-//! for a second cluster and for deadlocks on the places of task queues.
+//! for a second cluster and for deadlocks on the slots of task queues.
 
 use std::sync::Arc;
 

@@ -95,7 +95,7 @@ struct Shared {
     checking: Mutex<Option<Checking>>,
     /// Set if the bucket has another history than the cluster.
     diverged: OnceLock<Diverged>,
-    /// The store's answer, if it has forbidden the last expiry.
+    /// The store's response, if it has forbidden the last expiry.
     forbidden_deletion: Mutex<Option<String>>,
     /// Whether the description and the catalog are to be written with the next segment.
     must_describe: AtomicBool,

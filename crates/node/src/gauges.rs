@@ -27,10 +27,10 @@ use crate::storage_health::StorageHealth;
 /// One gauge of each partition: its name, and the function that reads its value.
 type PartitionGauge = (&'static str, fn(&Replica) -> u64);
 
-/// Figures of the replica on this node; all zero if there is none.
+/// Stats of the replica on this node; all zero if there is none.
 #[derive(Default)]
 struct Replica {
-    figures: PartitionStats,
+    stats: PartitionStats,
     progress: Progress,
     file_bytes: u64,
     is_splitting: bool,
@@ -39,7 +39,7 @@ struct Replica {
 impl Replica {
     fn of(partition: &Partition) -> Self {
         Self {
-            figures: partition.diagnostics().figures(),
+            stats: partition.diagnostics().figures(),
             progress: partition.group().progress(),
             file_bytes: partition.file_bytes(),
             is_splitting: partition.is_splitting(),
@@ -55,28 +55,28 @@ const OF_PARTITIONS: [PartitionGauge; 10] = [
         u64::from(replica.is_splitting)
     }),
     ("longhaul_partition_leader", |replica| {
-        u64::from(replica.figures.leads)
+        u64::from(replica.stats.leads)
     }),
     ("longhaul_partition_applied_index", |replica| {
         replica.progress.applied.unwrap_or_default()
     }),
     ("longhaul_partition_resident_instances", |replica| {
-        replica.figures.resident_instances
+        replica.stats.resident_instances
     }),
     ("longhaul_partition_resident_bytes", |replica| {
-        replica.figures.resident_bytes
+        replica.stats.resident_bytes
     }),
     ("longhaul_partition_pending_work_items", |replica| {
-        replica.figures.queued
+        replica.stats.queued
     }),
     ("longhaul_partition_pending_timers", |replica| {
-        replica.figures.timers
+        replica.stats.timers
     }),
     ("longhaul_partition_parked_callers", |replica| {
-        replica.figures.waiters
+        replica.stats.waiters
     }),
     ("longhaul_partition_outbox_oldest_age_seconds", |replica| {
-        replica.figures.outbox_age.as_secs()
+        replica.stats.outbox_age.as_secs()
     }),
 ];
 
@@ -156,8 +156,8 @@ impl NodeGauges {
             let runtime = sources.partitions.hosted(partition);
             let replica = runtime.as_ref().map(Replica::of).unwrap_or_default();
             for kind in WorkKind::ALL.map(|it| it as usize) {
-                parked[kind] += replica.figures.parked[kind];
-                held[kind] += replica.figures.held[kind];
+                parked[kind] += replica.stats.parked[kind];
+                held[kind] += replica.stats.held[kind];
             }
             let id = partition.to_string();
             for (name, value) in OF_PARTITIONS {

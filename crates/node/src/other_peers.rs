@@ -1,4 +1,4 @@
-//! Asks the other nodes of `cluster.peers` whether they belong to a cluster, without answering their calls.
+//! Asks the other nodes of `cluster.peers` whether they belong to a cluster, without responding to their calls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use tokio::net::TcpListener;
 
 use crate::{membership, peer_port};
 
-/// Time between two calls to nodes that do not answer.
+/// Time between two calls to nodes that do not respond.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time that a node has for its answer.
+/// The time that a node has to respond.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The answer of one node.
+/// The response of one node.
 pub(crate) struct PeerStatus {
     pub(crate) name: Box<str>,
     /// The id of its cluster, if it belongs to one; or the reason why that is unknown.

@@ -28,7 +28,7 @@ pub trait PeerPort: Send {
     /// Returns the transport for calls to nodes that need not be members.
     fn calls(&self) -> Arc<dyn FormationTransport>;
 
-    /// Answers such calls until `formation` has settled.
+    /// Serves such calls until `formation` has settled.
     fn settle<'a>(&'a mut self, formation: &'a Formation)
     -> BoxFuture<'a, anyhow::Result<Settled>>;
 
@@ -37,7 +37,7 @@ pub trait PeerPort: Send {
         true
     }
 
-    /// Opens links with the members at `addresses`, and keeps answering the calls of `formation`.
+    /// Opens links with the members at `addresses`, and keeps serving the calls of `formation`.
     ///
     /// # Errors
     /// The port or the certificates cannot be used.

@@ -42,9 +42,9 @@ impl SecondCluster {
         while !peers.is_empty() {
             let catalog = catalog.borrow().clone();
             peers.retain(|peer| !catalog.members.has_ever_had(&peer.name));
-            let answers = other_peers::ask(&*calls, &peers).await;
+            let statuses = other_peers::ask(&*calls, &peers).await;
             let ours = catalog.spec.cluster_id;
-            let found: Vec<_> = answers.iter().filter_map(|it| judge(ours, it)).collect();
+            let found: Vec<_> = statuses.iter().filter_map(|it| judge(ours, it)).collect();
             if found != self.findings() {
                 for Finding { what, advice, .. } in &found {
                     tracing::warn!("{what}; {advice}");
@@ -56,11 +56,11 @@ impl SecondCluster {
     }
 }
 
-fn judge(ours: [u8; 16], answer: &PeerStatus) -> Option<Finding> {
-    let theirs = answer.cluster.clone().ok()?.filter(|it| *it != ours)?;
+fn judge(ours: [u8; 16], status: &PeerStatus) -> Option<Finding> {
+    let theirs = status.cluster.clone().ok()?.filter(|it| *it != ours)?;
     let what = phrase!(
         "the peer {name} runs, but belongs to another cluster, {id}",
-        name = Phrase::name(&answer.name),
+        name = Phrase::name(&status.name),
         id = Phrase::name(ClusterId(theirs))
     );
     Some(finding(

@@ -9,7 +9,7 @@ use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::formation::FormationTransport;
 use longhaul_types::NodeId;
 
-/// The time that a node has for its answer.
+/// The time that a node has to respond.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A node that runs in place of a member.

@@ -1,5 +1,5 @@
 //! Decides which nodes may talk to each other. Pure: takes a hello and what is known of the node, and returns a
-//! verdict.
+//! decision.
 
 use std::collections::BTreeMap;
 
@@ -157,7 +157,7 @@ pub(crate) fn introduced(
 /// Returns the protocol version that this node speaks with a node that it has accepted.
 pub(crate) fn common_version(me: &Identity, them: &Identity) -> u32 {
     let common = me.speaks.common(them.speaks);
-    common.expect("a node without a common version is refused")
+    common.expect("a node without a common version is rejected")
 }
 
 /// The newest known process of each node.

@@ -236,8 +236,8 @@ mod tests {
     #[tokio::test]
     async fn the_probe_is_repeated_until_it_succeeds_or_the_time_is_over() {
         let mut child = sleeper();
-        let mut answers = [Err("no"), Err("no"), Ok(7)].into_iter();
-        let probe = || ready(answers.next().expect("not probed after its success"));
+        let mut results = [Err("no"), Err("no"), Ok(7)].into_iter();
+        let probe = || ready(results.next().expect("not probed after its success"));
         assert_eq!(child.ready(LONG, POLL_INTERVAL, probe).await.unwrap(), 7);
         let late = child.ready(Duration::ZERO, LONG, || ready(Err::<(), _>("no")));
         let late = late.await.unwrap_err().to_string();

@@ -57,7 +57,7 @@ impl Comparison {
             return;
         }
         if let Some(agreed) = majority(ours, others).await {
-            let (responder, _answer) = ProgressResponder::complete_only();
+            let (responder, _outcome) = ProgressResponder::complete_only();
             let write = self.raft.write(Content::Check(agreed));
             let write = write.with_leader(LeaderTerm::new(term));
             // If this fails, the next leader compares the next range.
@@ -71,12 +71,12 @@ impl Comparison {
 async fn majority(ours: Check, others: Vec<Box<dyn Peer>>) -> Option<Check> {
     let enough = others.len().div_ceil(2) + 1;
     let asked = others.into_iter();
-    let mut answers: FuturesUnordered<_> = asked
+    let mut responses: FuturesUnordered<_> = asked
         .map(async |mut peer| peer.check(ours.through, TIMEOUT).await)
         .collect();
     let mut found = vec![ours];
-    while let Some(answer) = answers.next().await {
-        found.extend(answer.ok().filter(|theirs| theirs.scheme == ours.scheme));
+    while let Some(outcome) = responses.next().await {
+        found.extend(outcome.ok().filter(|theirs| theirs.scheme == ours.scheme));
         let says = |check: &&Check| found.iter().filter(|other| other == check).count();
         if let Some(agreed) = found.iter().find(|check| says(check) >= enough) {
             return Some(*agreed);

@@ -134,8 +134,8 @@ impl ElectionGuard {
         match self.rejection(raft, &request) {
             Some(rejection) => Ok(rejection),
             None => {
-                let answer = raft.pre_vote(request).await;
-                answer.map_err(|fatal| fatal.to_string())
+                let response = raft.pre_vote(request).await;
+                response.map_err(|fatal| fatal.to_string())
             }
         }
     }
@@ -153,8 +153,8 @@ impl ElectionGuard {
                 "node {node} cannot lead now: its log has stalled or lacks entries"
             ));
         }
-        let answer = raft.handle_transfer_leader(request).await;
-        answer.map_err(|fatal| fatal.to_string())
+        let response = raft.handle_transfer_leader(request).await;
+        response.map_err(|fatal| fatal.to_string())
     }
 }
 

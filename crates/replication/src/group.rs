@@ -408,7 +408,7 @@ impl Group {
         term: u64,
         commands: Bytes,
     ) -> impl Future<Output = Result<Position, ProposeError>> + Send + use<> {
-        let (responder, answer) = ProgressResponder::complete_only();
+        let (responder, outcome) = ProgressResponder::complete_only();
         let raft = self.0.raft.clone();
         let cut_off = self.is_cut_off();
         let mut submission = Box::pin(async move {
@@ -428,7 +428,7 @@ impl Group {
                 None => submission.await,
             };
             submitted.map_err(|_| Stopped)?;
-            match answer.await {
+            match outcome.await {
                 Ok(Ok(written)) => Ok(Position::of(written.log_id)),
                 Ok(Err(error)) => Err(error.into()),
                 Err(_) => Err(ProposeError::Unknown),

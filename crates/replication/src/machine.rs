@@ -97,7 +97,7 @@ pub trait Machine: Send + 'static {
     /// A fault stops the replica permanently.
     fn export(&mut self) -> Result<Option<Snapshot>, MachineFault>;
 
-    /// Returns the place where chunks of other replicas' snapshots are collected. Called when the replica starts, and
+    /// Returns the location where chunks of other replicas' snapshots are collected. Called when the replica starts, and
     /// again for each snapshot that is installed.
     fn staging(&self) -> Arc<dyn Staging>;
 

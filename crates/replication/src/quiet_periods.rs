@@ -16,7 +16,7 @@ use crate::{config::GroupConfig, types::Raft};
 pub(crate) struct QuietPeriods {
     lease: Duration,
     period: Duration,
-    /// The last term in which the replica led without an answer from a majority, and when that was first seen.
+    /// The last term in which the replica led without a response from a majority, and when that was first seen.
     elected: Arc<Mutex<(u64, Instant)>>,
 }
 
@@ -31,8 +31,8 @@ impl QuietPeriods {
 
     /// Returns whether the replica leads and must send no heartbeats now.
     pub(crate) fn is_quiet(&self, raft: &Raft) -> bool {
-        let answered = raft.data_metrics().borrow_watched().last_quorum_acked;
-        let silence = answered.map(|at| openraft::Instant::elapsed(&*at));
+        let acknowledged = raft.data_metrics().borrow_watched().last_quorum_acked;
+        let silence = acknowledged.map(|at| openraft::Instant::elapsed(&*at));
         if silence.is_some_and(|silence| silence < self.lease) {
             return false;
         }

@@ -178,8 +178,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             self.compare(&entry).await?;
-            if let Some(relief) = self.machine.get_mut().relief() {
-                relief
+            if let Some(checkpoint) = self.machine.get_mut().relief() {
+                checkpoint
                     .await
                     .map_err(|fault| self.faults.report_machine(fault))?;
             }

@@ -367,7 +367,7 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
 /// such route.
 #[must_use]
 pub fn http(method: &str, route: &str) -> Option<Rule> {
-    // `HEAD` is answered like `GET`, without the body.
+    // `HEAD` is served like `GET`, without the body.
     let method = if method == "HEAD" { "GET" } else { method };
     let azure = AZURE.iter().find_map(|prefix| route.strip_prefix(prefix));
     let is_route = |known: &str| match azure {

@@ -123,7 +123,7 @@ fn wrong_claims_are_rejected_with_the_reason() {
     let mut endless = claims();
     endless.as_object_mut().expect("claims").remove("exp");
     let rejected = issuer().verify(&signer.sign(&header, &endless), &keys, NOW);
-    assert!(rejected.expect_err("refused").contains("never expires"));
+    assert!(rejected.expect_err("rejected").contains("never expires"));
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn a_token_without_a_key_id_needs_a_single_key() {
     let (one, other) = (Signer::new("k1"), Signer::new("k2"));
     let keys = set(&[one.jwk(), other.jwk()]);
     let token = one.sign(&json!({ "alg": "ES256" }), &claims());
-    let rejected = issuer().verify(&token, &keys, NOW).expect_err("refused");
+    let rejected = issuer().verify(&token, &keys, NOW).expect_err("rejected");
     assert!(rejected.contains("names no key"), "{rejected}");
     assert!(keys.has(Some("k2")) && !keys.has(Some("k3")) && !keys.has(None));
 }

@@ -66,8 +66,8 @@ pub(crate) fn decode_file(bytes: &[u8]) -> Result<Bytes, DecodeFault> {
 }
 
 pub(crate) fn encode_state(state: &State) -> Bytes {
-    let answered = state
-        .answered
+    let replies = state
+        .replies
         .iter()
         .map(|(request, reply)| proto::Answered {
             request: Some(request_message(*request)),
@@ -77,9 +77,9 @@ pub(crate) fn encode_state(state: &State) -> Bytes {
         .catalog
         .as_ref()
         .is_some_and(|it| !it.keys.is_unused());
-    let answered = answered.chain(has_keys.then_some(UNREADABLE_WITHOUT_KEYS));
+    let replies = replies.chain(has_keys.then_some(UNREADABLE_WITHOUT_KEYS));
     let has_protocol = state.catalog.as_ref().is_some_and(|it| it.protocol > 0);
-    let answered = answered.chain(has_protocol.then_some(UNREADABLE_BEFORE_PROTOCOL_6));
+    let replies = replies.chain(has_protocol.then_some(UNREADABLE_BEFORE_PROTOCOL_6));
     let message = proto::State {
         applied: state.applied.position.map(|position| proto::Position {
             term: position.term,
@@ -87,20 +87,19 @@ pub(crate) fn encode_state(state: &State) -> Bytes {
         }),
         encoded_membership: state.applied.membership.clone(),
         catalog: state.catalog.as_deref().map(catalog_message),
-        answered: answered.collect(),
+        answered: replies.collect(),
     };
     message.encode_to_vec().into()
 }
 
 pub(crate) fn decode_state(bytes: &[u8]) -> Result<State, DecodeFault> {
     let message: proto::State = decode("the state of the meta group", bytes)?;
-    let answered = message.answered.into_iter();
-    let answered = answered.filter(|answered| {
-        ![UNREADABLE_WITHOUT_KEYS, UNREADABLE_BEFORE_PROTOCOL_6].contains(answered)
-    });
-    let answered = answered.map(|answered| {
-        let request = needed("the id of a request", answered.request)?;
-        let reply = reply(needed("a reply", answered.reply)?)?;
+    let replies = message.answered.into_iter();
+    let replies = replies
+        .filter(|entry| ![UNREADABLE_WITHOUT_KEYS, UNREADABLE_BEFORE_PROTOCOL_6].contains(entry));
+    let replies = replies.map(|entry| {
+        let request = needed("the id of a request", entry.request)?;
+        let reply = reply(needed("a reply", entry.reply)?)?;
         Ok((request_id(&request), reply))
     });
     Ok(State {
@@ -112,7 +111,7 @@ pub(crate) fn decode_state(bytes: &[u8]) -> Result<State, DecodeFault> {
             membership: message.encoded_membership,
         },
         catalog: message.catalog.map(catalog).transpose()?.map(Arc::new),
-        answered: answered.collect::<Result<_, _>>()?,
+        replies: replies.collect::<Result<_, _>>()?,
     })
 }
 

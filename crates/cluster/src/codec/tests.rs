@@ -237,7 +237,7 @@ fn state() -> State {
             membership: Some(Bytes::from_static(b"members")),
         },
         catalog: Some(Arc::new(catalog)),
-        answered: VecDeque::from([(REQUEST, Reply::Done)]),
+        replies: VecDeque::from([(REQUEST, Reply::Done)]),
     }
 }
 

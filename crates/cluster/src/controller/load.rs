@@ -86,7 +86,7 @@ impl Pass<'_> {
     }
 
     /// Returns the choice of a leader that relieves a node most, of those that have been busy for long enough.
-    pub(super) fn relief(&self) -> Option<Step> {
+    pub(super) fn relieve_busy_node(&self) -> Option<Step> {
         let after = self.config.balance_after;
         let is_due = |node: &NodeId| {
             self.observed

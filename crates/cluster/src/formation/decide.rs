@@ -1,4 +1,4 @@
-//! Decides what a node without an identity does next. Pure: takes the responses of the peers and returns a verdict.
+//! Decides what a node without an identity does next. Pure: takes the responses of the peers and returns a decision.
 
 use longhaul_types::NodeId;
 
@@ -8,7 +8,7 @@ use crate::catalog::Join;
 /// A peer with its response, or the reason why there is none.
 pub(super) struct Seen<'a> {
     pub(super) peer: &'a Peer,
-    pub(super) answer: Result<Description, String>,
+    pub(super) response: Result<Description, String>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -33,8 +33,8 @@ pub(super) fn decide<'a>(
         return Ok(FormationStep::Join(members));
     }
     let (mut empty, mut reasons) = (Vec::new(), Vec::new());
-    for Seen { peer, answer } in seen {
-        match answer {
+    for Seen { peer, response } in seen {
+        match response {
             Ok(found) if found.node.name == peer.name => empty.push(found),
             Ok(found) => reasons.push(format!(
                 "{} is expected at {}, but there is {}; correct the list of peers",
@@ -81,8 +81,8 @@ pub(super) fn decide<'a>(
 /// # Errors
 /// They belong to different clusters.
 fn members<'a>(seen: &[Seen<'a>]) -> Result<Vec<&'a Peer>, FormationError> {
-    let belong = seen.iter().filter_map(|Seen { peer, answer }| {
-        let found = answer
+    let belong = seen.iter().filter_map(|Seen { peer, response }| {
+        let found = response
             .as_ref()
             .ok()
             .filter(|it| it.node.name == peer.name)?;
@@ -118,6 +118,6 @@ fn same_directory(nodes: &[Join]) -> Option<(&Join, &Join)> {
 
 /// Returns the node id that belongs to a data directory of the first nodes.
 pub(super) fn id_of(directory: [u8; 16], nodes: &[Join]) -> Option<NodeId> {
-    let place = nodes.iter().position(|node| node.directory == directory)?;
-    Some(NodeId(place as u64 + 1))
+    let index = nodes.iter().position(|node| node.directory == directory)?;
+    Some(NodeId(index as u64 + 1))
 }

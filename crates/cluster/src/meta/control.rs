@@ -31,12 +31,12 @@ impl RpcHandler for Control {
         let inner = self.0.clone();
         async move {
             let kind = match (proto::Request::decode(request), inner.upgrade()) {
-                (Ok(request), Some(inner)) => inner.answer(request).await,
+                (Ok(request), Some(inner)) => inner.respond(request).await,
                 (Ok(_), None) => not_now("this node is stopping"),
                 (Err(error), _) => not_now(error),
             };
-            let answer = proto::Answer { kind: Some(kind) };
-            answer.encode_to_vec().into()
+            let response = proto::Answer { kind: Some(kind) };
+            response.encode_to_vec().into()
         }
         .boxed()
     }
@@ -68,18 +68,18 @@ fn outcome(done: Result<(), String>) -> answer::Kind {
 
 impl Inner {
     /// Handles a request. The future is boxed, because a request may lead to another request to this same node.
-    pub(super) fn answer(&self, request: proto::Request) -> BoxFuture<'_, answer::Kind> {
+    pub(super) fn respond(&self, request: proto::Request) -> BoxFuture<'_, answer::Kind> {
         async move {
-            let answer = match request.kind {
-                Some(kind) => self.answer_kind(kind).await,
+            let response = match request.kind {
+                Some(kind) => self.respond_to_kind(kind).await,
                 None => Ok(not_now("this node does not know this kind of request")),
             };
-            answer.unwrap_or_else(not_now)
+            response.unwrap_or_else(not_now)
         }
         .boxed()
     }
 
-    async fn answer_kind(&self, kind: request::Kind) -> Result<answer::Kind, DecodeFault> {
+    async fn respond_to_kind(&self, kind: request::Kind) -> Result<answer::Kind, DecodeFault> {
         Ok(match kind {
             request::Kind::Propose(entry) => {
                 let (request, command) = codec::entry(entry)?;
@@ -92,24 +92,24 @@ impl Inner {
                         reply: Some(codec::reply_message(&reply)),
                         index,
                     }),
-                    Err(answer) => answer,
+                    Err(response) => response,
                 }
             }
             request::Kind::Read(_) => self.current_here().await,
             request::Kind::Status(_) => match self.leads() {
                 Ok(_) => answer::Kind::Status(self.status_message()),
-                Err(answer) => answer,
+                Err(response) => response,
             },
             request::Kind::Transfer(asked) => match self.leads() {
                 Ok(_) => self.transfer_here(asked).await?,
-                Err(answer) => answer,
+                Err(response) => response,
             },
             request::Kind::CheckBackup(report) => match self.leads() {
                 Ok(_) => {
                     let checked = self.hosting.check_backup(report).await;
                     checked.map_or_else(answer::Kind::Failed, answer::Kind::BackupChecked)
                 }
-                Err(answer) => answer,
+                Err(response) => response,
             },
             request::Kind::Led(_) => {
                 let led = self.hosting.led();
@@ -184,7 +184,7 @@ impl Inner {
         request: RequestId,
         command: Command,
     ) -> Result<(Reply, u64), answer::Kind> {
-        let _place = self.proposals.acquire().await.map_err(not_now)?;
+        let _slot = self.proposals.acquire().await.map_err(not_now)?;
         let term = self.leads()?;
         if self.current().is_none() && !matches!(command, Command::Found { .. }) {
             return Err(not_now("the cluster has not been founded yet"));
@@ -230,8 +230,8 @@ impl Inner {
 
     /// Returns the index that a copy must have applied to contain everything that has been acknowledged so far.
     async fn current_here(&self) -> answer::Kind {
-        if let Err(answer) = self.leads() {
-            return answer;
+        if let Err(response) = self.leads() {
+            return response;
         }
         match self.group.read_barrier().await {
             Ok(()) => answer::Kind::Current(proto::Current {
@@ -271,11 +271,11 @@ impl Inner {
         };
         // A node that was seen to lead is asked even if it is the wanted one, because it may not lead any more.
         let (to, kind) = (NodeId(asked.to), request::Kind::TransferLeader(asked));
-        let answer = self.ask_node(leader, kind, CHANGE_TIMEOUT).await;
-        if let Ok(answer::Kind::Done(_)) = answer {
+        let response = self.ask_node(leader, kind, CHANGE_TIMEOUT).await;
+        if let Ok(answer::Kind::Done(_)) = response {
             self.observe_new_leader(partition, to).await;
         }
-        Ok(answer.unwrap_or_else(answer::Kind::Failed))
+        Ok(response.unwrap_or_else(answer::Kind::Failed))
     }
 }
 

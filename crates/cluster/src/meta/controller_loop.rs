@@ -252,10 +252,10 @@ impl Inner {
                 decision_log::log(&command);
                 true
             }
-            Err(answer) => {
+            Err(response) => {
                 tracing::debug!(
                     ?command,
-                    ?answer,
+                    answer = ?response,
                     "a decision of the controller was not committed; deciding anew"
                 );
                 false

@@ -28,7 +28,7 @@ const TRANSFER_PAUSE: Duration = Duration::from_millis(100);
 
 /// The outcome of one attempt.
 enum Attempt {
-    Answered(answer::Kind),
+    Responded(answer::Kind),
     /// Nothing was done. Carries the leader, if known, and the reason.
     Elsewhere(Option<NodeId>, String),
     /// It may have been done.
@@ -144,7 +144,7 @@ impl Inner {
             attempts += 1;
             if let Some(target) = target {
                 match self.attempt(target, &request, &encoded, deadline).await {
-                    Attempt::Answered(answer) => return Ok(answer),
+                    Attempt::Responded(response) => return Ok(response),
                     Attempt::Elsewhere(leader, why) => {
                         // A node that names itself although it does not lead would only be asked again.
                         hint = leader.filter(|leader| *leader != target);
@@ -170,7 +170,7 @@ impl Inner {
         })
     }
 
-    /// Returns whether a node can be asked. A node that was removed from the group hears of no later leader, so the one that it
+    /// Returns whether a node can be asked. A node that was removed from the group learns of no later leader, so the one that it
     /// knows may be gone for good.
     fn is_reachable(&self, node: NodeId) -> bool {
         node == self.me.node || self.rpc.channel(node).is_some()
@@ -193,17 +193,17 @@ impl Inner {
         let until = deadline.min(Instant::now() + TIMEOUT);
         let late = || Attempt::Unknown(format!("node {target} has not answered in time"));
         if target == self.me.node {
-            let answer = self.answer(request.clone());
-            let answer = time::timeout_at(until, answer).await;
-            return answer.map_or_else(|_| late(), sorted);
+            let response = self.respond(request.clone());
+            let response = time::timeout_at(until, response).await;
+            return response.map_or_else(|_| late(), sorted);
         }
         let asked = self.rpc.call(target, encoded.clone());
         match time::timeout_at(until, asked).await {
             Err(_) => late(),
             Ok(Err(RpcError::NotSent(reason))) => Attempt::Elsewhere(None, reason),
             Ok(Err(RpcError::Unknown(reason))) => Attempt::Unknown(reason),
-            Ok(Ok(answer)) => match decode_answer(&answer) {
-                Ok(answer) => sorted(answer),
+            Ok(Ok(response)) => match decode_response(&response) {
+                Ok(response) => sorted(response),
                 Err(fault) => Attempt::Unknown(fault.to_string()),
             },
         }
@@ -219,30 +219,30 @@ impl Inner {
         let request = proto::Request { kind: Some(kind) };
         let late = |_| format!("node {to} has not answered in time");
         if to == self.me.node {
-            return time::timeout(timeout, self.answer(request))
+            return time::timeout(timeout, self.respond(request))
                 .await
                 .map_err(late);
         }
         let asked = self.rpc.call(to, request.encode_to_vec().into());
-        let answer = time::timeout(timeout, asked).await.map_err(late)?;
-        let answer = answer.map_err(|error| error.to_string())?;
-        decode_answer(&answer).map_err(|fault| fault.to_string())
+        let response = time::timeout(timeout, asked).await.map_err(late)?;
+        let response = response.map_err(|error| error.to_string())?;
+        decode_response(&response).map_err(|fault| fault.to_string())
     }
 }
 
-fn decode_answer(bytes: &[u8]) -> Result<answer::Kind, DecodeFault> {
-    let answer: proto::Answer = codec::decode("an answer", bytes)?;
-    codec::needed("an answer", answer.kind)
+fn decode_response(bytes: &[u8]) -> Result<answer::Kind, DecodeFault> {
+    let response: proto::Answer = codec::decode("an answer", bytes)?;
+    codec::needed("an answer", response.kind)
 }
 
-fn sorted(answer: answer::Kind) -> Attempt {
-    match answer {
+fn sorted(response: answer::Kind) -> Attempt {
+    match response {
         answer::Kind::NotLeader(proto::NotLeader { leader }) => {
             Attempt::Elsewhere(leader.map(NodeId), "the node does not lead".to_owned())
         }
         answer::Kind::NotNow(reason) => Attempt::Elsewhere(None, reason),
         answer::Kind::Unknown(reason) => Attempt::Unknown(reason),
-        answer => Attempt::Answered(answer),
+        response => Attempt::Responded(response),
     }
 }
 
@@ -256,8 +256,8 @@ fn not_applied(error: Unavailable) -> Unavailable {
     }
 }
 
-fn strange(answer: &answer::Kind) -> String {
-    format!("unexpected response: {answer:?}")
+fn strange(response: &answer::Kind) -> String {
+    format!("unexpected response: {response:?}")
 }
 
 fn status_of(message: proto::Status) -> Result<MetaStatus, DecodeFault> {

@@ -9,7 +9,7 @@ use longhaul_types::NodeId;
 use crate::catalog::{Catalog, Command, Rejection, Reply};
 
 /// Number of replies that are kept for repeated requests; far more than requests can be in progress.
-const ANSWERED_MAX: usize = 512;
+const REPLIES_MAX: usize = 512;
 
 /// Identifies a request, however often it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,21 +29,21 @@ pub(crate) struct State {
     /// Absent until the cluster is founded.
     pub(crate) catalog: Option<Arc<Catalog>>,
     /// The newest replies, oldest first.
-    pub(crate) answered: VecDeque<(RequestId, Reply)>,
+    pub(crate) replies: VecDeque<(RequestId, Reply)>,
 }
 
 impl State {
     /// Applies a command. A request that was applied before gets the same reply, and changes nothing.
     pub(crate) fn apply(&mut self, request: RequestId, command: Command) -> Reply {
-        let before = self.answered.iter().find(|(it, _)| *it == request);
+        let before = self.replies.iter().find(|(it, _)| *it == request);
         if let Some((_, reply)) = before {
             return reply.clone();
         }
         let reply = self.change(command);
-        if self.answered.len() >= ANSWERED_MAX {
-            self.answered.pop_front();
+        if self.replies.len() >= REPLIES_MAX {
+            self.replies.pop_front();
         }
-        self.answered.push_back((request, reply.clone()));
+        self.replies.push_back((request, reply.clone()));
         reply
     }
 
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_request_is_answered_and_not_applied() {
+    fn a_repeated_request_gets_its_reply_and_is_not_applied() {
         let mut state = State::default();
         state.apply(request(0), found(1));
         let recreate = || Command::RecreateHub(HubName::parse("orders").expect("a name"));
@@ -114,6 +114,6 @@ mod tests {
         for number in 3..10_000 {
             state.apply(request(number), Command::ForgetHub(HubId(1)));
         }
-        assert_eq!(state.answered.len(), ANSWERED_MAX);
+        assert_eq!(state.replies.len(), REPLIES_MAX);
     }
 }

@@ -49,7 +49,7 @@ pub(super) async fn call(
     };
     let outcome = match outcome {
         None | Some(Err(ProposeError::Moved)) => {
-            item.forward_answer(CompletionKind::ActivityEvent, &request)
+            item.forward_computed(CompletionKind::ActivityEvent, &request)
                 .await?
         }
         Some(outcome) => outcome.map_err(not_completed)?,

@@ -67,7 +67,7 @@ pub(super) async fn turn(
                 Keep::No => CompletionKind::ComputedTurn,
                 Keep::Yes => CompletionKind::ComputedTurnKept,
             };
-            item.forward_answer(kind, &turn).await?
+            item.forward_computed(kind, &turn).await?
         }
     };
     let call = item.call(outcome, count)?;
@@ -94,7 +94,7 @@ pub(super) async fn batch(
                 Keep::No => CompletionKind::ComputedBatch,
                 Keep::Yes => CompletionKind::ComputedBatchKept,
             };
-            item.forward_answer(kind, &batch).await?
+            item.forward_computed(kind, &batch).await?
         }
     };
     let call = item.call(outcome, count)?;
@@ -118,34 +118,34 @@ pub(crate) async fn complete_turn(
     keep: Keep,
 ) -> Result<ComputedOutcome, ProposeError> {
     let (kind, token) = (WorkKind::Orchestration, &turn.completion_token);
-    let Some(answering) = answering(completions, hub, kind, token, turn.completion_count, keep)
+    let Some(completing) = completing(completions, hub, kind, token, turn.completion_count, keep)
     else {
         return Ok(ComputedOutcome::Unknown);
     };
     if turn.is_partial {
         let index = turn.chunk_index.unwrap_or(0).max(0);
         let part = Bytes::from(turn.encode_to_vec());
-        let kept = partition.buffer_encoded(answering.lease, index, part);
+        let kept = partition.buffer_encoded(completing.lease, index, part);
         return match kept {
             Ok(()) => Ok(ComputedOutcome::Committed { call: 0 }),
             Err(too_large) => {
                 partition
-                    .fail_turn(&answering, &too_large.to_string())
+                    .fail_turn(&completing, &too_large.to_string())
                     .await
             }
         };
     }
-    let earlier = partition.encoded_parts(answering.lease).into_iter();
+    let earlier = partition.encoded_parts(completing.lease).into_iter();
     let earlier = earlier.filter_map(|part| CompletedTurn::decode(part).ok());
     let whole = earlier
         .chain([turn])
         .reduce(joined)
         .expect("one part at least");
     match computed_turn(whole, completions.clock.now(), &completions.limits_in(hub)) {
-        Ok(turn) => partition.complete_computed_turn(&answering, turn).await,
+        Ok(turn) => partition.complete_computed_turn(&completing, turn).await,
         Err(rejection) => {
             partition
-                .fail_turn(&answering, &rejection.to_string())
+                .fail_turn(&completing, &rejection.to_string())
                 .await
         }
     }
@@ -160,21 +160,21 @@ pub(crate) async fn complete_batch(
     keep: Keep,
 ) -> Result<ComputedOutcome, ProposeError> {
     let (kind, token) = (WorkKind::Entity, &batch.completion_token);
-    let Some(answering) = answering(completions, hub, kind, token, batch.completion_count, keep)
+    let Some(completing) = completing(completions, hub, kind, token, batch.completion_count, keep)
     else {
         return Ok(ComputedOutcome::Unknown);
     };
     match computed_batch(batch, completions.clock.now(), &completions.limits_in(hub)) {
-        Ok(batch) => partition.complete_computed_batch(&answering, batch).await,
+        Ok(batch) => partition.complete_computed_batch(&completing, batch).await,
         Err(rejection) => {
             partition
-                .fail_batch(&answering, batch_failure(&rejection))
+                .fail_batch(&completing, batch_failure(&rejection))
                 .await
         }
     }
 }
 
-fn answering(
+fn completing(
     completions: &CompletionContext,
     hub: HubId,
     kind: WorkKind,

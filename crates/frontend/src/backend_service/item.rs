@@ -12,8 +12,8 @@ use tonic::metadata::MetadataMap;
 
 use crate::status::{self, Repeat};
 use crate::task_hub_service::TaskHubService;
-use crate::validation::fields::{WORK_ANSWER, WORK_TOKEN};
-use crate::validation::rules::{NO_WORK_ITEM, NOT_ANSWERABLE};
+use crate::validation::fields::{WORK_COMPLETION, WORK_TOKEN};
+use crate::validation::rules::{NO_WORK_ITEM, NOT_COMPLETABLE};
 
 /// Maximum length of a token in a message, in characters. Only tokens of instances with very long ids are cut.
 const TOKEN_CHARS_MAX: usize = 150;
@@ -59,14 +59,14 @@ impl Item {
         kind: CompletionKind,
         message: &impl Message,
     ) -> Result<CompletionResult, Status> {
-        let answer = ForwardedCompletion::new(self.hub, kind, message.encode_to_vec().into());
-        let answer = answer.by(self.worker.clone());
-        let told = self.client.complete(answer).await;
+        let completion = ForwardedCompletion::new(self.hub, kind, message.encode_to_vec().into());
+        let completion = completion.by(self.worker.clone());
+        let told = self.client.complete(completion).await;
         told.map_err(|error| status::of_propose_error(&error, Repeat::Harmless))
     }
 
     /// Sends a completion to the leader, and returns its outcome.
-    pub(super) async fn forward_answer(
+    pub(super) async fn forward_computed(
         &self,
         kind: CompletionKind,
         message: &impl Message,
@@ -85,7 +85,9 @@ impl Item {
         match outcome {
             ComputedOutcome::Committed { call } => Ok(call),
             ComputedOutcome::Unknown => Err(not_found(&self.token, count)),
-            ComputedOutcome::Rejected(why) => Err(WORK_ANSWER.reject(&NOT_ANSWERABLE, why).into()),
+            ComputedOutcome::Rejected(why) => {
+                Err(WORK_COMPLETION.reject(&NOT_COMPLETABLE, why).into())
+            }
         }
     }
 }

@@ -56,17 +56,17 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<CreateInstanceRequest>,
     ) -> RpcResult<CreateInstanceResponse> {
         let call = start_instance::call(&self.0, request);
-        self.0.answer(Rpc::CreateInstance, call).await
+        self.0.respond(Rpc::CreateInstance, call).await
     }
 
     async fn add_event(&self, request: Request<AddEventRequest>) -> RpcResult<AddEventResponse> {
         let call = add_event::one(&self.0, request);
-        self.0.answer(Rpc::AddEvent, call).await
+        self.0.respond(Rpc::AddEvent, call).await
     }
 
     async fn add_events(&self, request: Request<AddEventsRequest>) -> RpcResult<AddEventsResponse> {
         let call = add_event::many(&self.0, request);
-        self.0.answer(Rpc::AddEvents, call).await
+        self.0.respond(Rpc::AddEvents, call).await
     }
 
     async fn get_instance(
@@ -74,7 +74,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<GetInstanceRequest>,
     ) -> RpcResult<GetInstanceResponse> {
         let call = get_instance::call(&self.0, request);
-        self.0.answer(Rpc::GetInstance, call).await
+        self.0.respond(Rpc::GetInstance, call).await
     }
 
     async fn wait_for_instance(
@@ -82,7 +82,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<WaitForInstanceRequest>,
     ) -> RpcResult<WaitForInstanceResponse> {
         let call = wait_for_instance::call(&self.0, request);
-        self.0.answer(Rpc::WaitForInstance, call).await
+        self.0.respond(Rpc::WaitForInstance, call).await
     }
 
     async fn query_instances(
@@ -90,7 +90,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<QueryInstancesRequest>,
     ) -> RpcResult<QueryInstancesResponse> {
         let call = query_instances::call(&self.0, request);
-        self.0.answer(Rpc::QueryInstances, call).await
+        self.0.respond(Rpc::QueryInstances, call).await
     }
 
     async fn purge_instances(
@@ -98,7 +98,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<PurgeInstancesRequest>,
     ) -> RpcResult<PurgeInstancesResponse> {
         let call = purge_instances::call(&self.0, request);
-        self.0.answer(Rpc::PurgeInstances, call).await
+        self.0.respond(Rpc::PurgeInstances, call).await
     }
 
     async fn restart_instance(
@@ -106,7 +106,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<RestartInstanceRequest>,
     ) -> RpcResult<RestartInstanceResponse> {
         let call = restart_instance::call(&self.0, request);
-        self.0.answer(Rpc::RestartInstance, call).await
+        self.0.respond(Rpc::RestartInstance, call).await
     }
 
     async fn skip_graceful_orchestration_terminations(
@@ -115,13 +115,13 @@ impl backend_service_server::BackendService for BackendService {
     ) -> RpcResult<SkipGracefulOrchestrationTerminationsResponse> {
         let call = skip_graceful::call(&self.0, request);
         self.0
-            .answer(Rpc::SkipGracefulOrchestrationTerminations, call)
+            .respond(Rpc::SkipGracefulOrchestrationTerminations, call)
             .await
     }
 
     async fn get_entity(&self, request: Request<GetEntityRequest>) -> RpcResult<GetEntityResponse> {
         let call = get_entity::call(&self.0, request);
-        self.0.answer(Rpc::GetEntity, call).await
+        self.0.respond(Rpc::GetEntity, call).await
     }
 
     async fn query_entities(
@@ -129,7 +129,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<QueryEntitiesRequest>,
     ) -> RpcResult<QueryEntitiesResponse> {
         let call = query_entities::call(&self.0, request);
-        self.0.answer(Rpc::QueryEntities, call).await
+        self.0.respond(Rpc::QueryEntities, call).await
     }
 
     async fn clean_entity_storage(
@@ -137,7 +137,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<CleanEntityStorageRequest>,
     ) -> RpcResult<CleanEntityStorageResponse> {
         let call = clean_entity_storage::call(&self.0, &request);
-        self.0.answer(Rpc::CleanEntityStorage, call).await
+        self.0.respond(Rpc::CleanEntityStorage, call).await
     }
 
     async fn get_work_items(
@@ -149,7 +149,7 @@ impl backend_service_server::BackendService for BackendService {
             asked.spec.capabilities.computes_turns = true;
             Ok(get_work_items::open(&self.0, asked))
         };
-        self.0.answer(Rpc::GetWorkItems, call).await
+        self.0.respond(Rpc::GetWorkItems, call).await
     }
 
     async fn stream_instance_history(
@@ -157,7 +157,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<StreamInstanceHistoryRequest>,
     ) -> RpcResult<Self::StreamInstanceHistoryStream> {
         let call = stream_instance_history::whole(&self.0, request);
-        self.0.answer(Rpc::StreamInstanceHistory, call).await
+        self.0.respond(Rpc::StreamInstanceHistory, call).await
     }
 
     async fn get_orchestration_runtime_state(
@@ -165,7 +165,9 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<GetOrchestrationRuntimeStateRequest>,
     ) -> RpcResult<EncodedHistoryChunk> {
         let call = runtime_state::call(&self.0, request);
-        self.0.answer(Rpc::GetOrchestrationRuntimeState, call).await
+        self.0
+            .respond(Rpc::GetOrchestrationRuntimeState, call)
+            .await
     }
 
     async fn complete_activity_work_item(
@@ -173,7 +175,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<CompleteActivityWorkItemRequest>,
     ) -> RpcResult<CompleteActivityWorkItemResponse> {
         let call = complete_activity::call(&self.0, request);
-        self.0.answer(Rpc::CompleteActivityWorkItem, call).await
+        self.0.respond(Rpc::CompleteActivityWorkItem, call).await
     }
 
     async fn complete_orchestration_work_item(
@@ -185,7 +187,7 @@ impl backend_service_server::BackendService for BackendService {
             Ok(CompleteOrchestrationWorkItemResponse {})
         };
         self.0
-            .answer(Rpc::CompleteOrchestrationWorkItem, call)
+            .respond(Rpc::CompleteOrchestrationWorkItem, call)
             .await
     }
 
@@ -198,7 +200,7 @@ impl backend_service_server::BackendService for BackendService {
             Ok(session::of_turns(&self.0, kept))
         };
         self.0
-            .answer(Rpc::CompleteOrchestrationWorkItemWithExtendedSession, call)
+            .respond(Rpc::CompleteOrchestrationWorkItemWithExtendedSession, call)
             .await
     }
 
@@ -211,7 +213,7 @@ impl backend_service_server::BackendService for BackendService {
             release::abandon(&self.0, WorkKind::Activity, token).await?;
             Ok(AbandonActivityWorkItemResponse {})
         };
-        self.0.answer(Rpc::AbandonActivityWorkItem, call).await
+        self.0.respond(Rpc::AbandonActivityWorkItem, call).await
     }
 
     async fn abandon_orchestration_work_item(
@@ -223,7 +225,9 @@ impl backend_service_server::BackendService for BackendService {
             release::abandon(&self.0, WorkKind::Orchestration, token).await?;
             Ok(AbandonOrchestrationWorkItemResponse {})
         };
-        self.0.answer(Rpc::AbandonOrchestrationWorkItem, call).await
+        self.0
+            .respond(Rpc::AbandonOrchestrationWorkItem, call)
+            .await
     }
 
     async fn abandon_entity_work_item(
@@ -237,7 +241,7 @@ impl backend_service_server::BackendService for BackendService {
             release::abandon(&self.0, WorkKind::Entity, token).await?;
             Ok(AbandonEntityWorkItemResponse {})
         };
-        self.0.answer(Rpc::AbandonEntityWorkItem, call).await
+        self.0.respond(Rpc::AbandonEntityWorkItem, call).await
     }
 
     async fn release_orchestration_work_item(
@@ -249,7 +253,9 @@ impl backend_service_server::BackendService for BackendService {
             release::release(&self.0, WorkKind::Orchestration, token).await?;
             Ok(ReleaseOrchestrationWorkItemResponse {})
         };
-        self.0.answer(Rpc::ReleaseOrchestrationWorkItem, call).await
+        self.0
+            .respond(Rpc::ReleaseOrchestrationWorkItem, call)
+            .await
     }
 
     async fn complete_entity_work_item(
@@ -260,7 +266,7 @@ impl backend_service_server::BackendService for BackendService {
             complete_work_item::batch(&self.0, request, Keep::No).await?;
             Ok(CompleteEntityWorkItemResponse {})
         };
-        self.0.answer(Rpc::CompleteEntityWorkItem, call).await
+        self.0.respond(Rpc::CompleteEntityWorkItem, call).await
     }
 
     async fn complete_entity_work_item_with_extended_session(
@@ -272,7 +278,7 @@ impl backend_service_server::BackendService for BackendService {
             Ok(session::of_batches(&self.0, kept))
         };
         self.0
-            .answer(Rpc::CompleteEntityWorkItemWithExtendedSession, call)
+            .respond(Rpc::CompleteEntityWorkItemWithExtendedSession, call)
             .await
     }
 
@@ -285,7 +291,7 @@ impl backend_service_server::BackendService for BackendService {
             release::release(&self.0, WorkKind::Entity, token).await?;
             Ok(ReleaseEntityWorkItemResponse {})
         };
-        self.0.answer(Rpc::ReleaseEntityWorkItem, call).await
+        self.0.respond(Rpc::ReleaseEntityWorkItem, call).await
     }
 
     async fn ping(&self, request: Request<PingRequest>) -> RpcResult<PingResponse> {
@@ -294,7 +300,7 @@ impl backend_service_server::BackendService for BackendService {
             self.0.check_not_draining()?;
             Ok(PingResponse {})
         };
-        self.0.answer(Rpc::Ping, call).await
+        self.0.respond(Rpc::Ping, call).await
     }
 
     async fn get_metrics(
@@ -302,7 +308,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<GetMetricsRequest>,
     ) -> RpcResult<GetMetricsResponse> {
         let call = get_metrics::call(&self.0, request);
-        self.0.answer(Rpc::GetMetrics, call).await
+        self.0.respond(Rpc::GetMetrics, call).await
     }
 
     async fn begin_worker_drain(
@@ -310,7 +316,7 @@ impl backend_service_server::BackendService for BackendService {
         request: Request<BeginWorkerDrainRequest>,
     ) -> RpcResult<BeginWorkerDrainResponse> {
         let call = begin_worker_drain::call(&self.0, request);
-        self.0.answer(Rpc::BeginWorkerDrain, call).await
+        self.0.respond(Rpc::BeginWorkerDrain, call).await
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) async fn abandon(
     kind: WorkKind,
     token: Request<String>,
 ) -> Result<(), Status> {
-    let answer = match kind {
+    let completion_kind = match kind {
         WorkKind::Orchestration => CompletionKind::AbandonTurn,
         WorkKind::Activity => CompletionKind::AbandonActivity,
         WorkKind::Entity => CompletionKind::AbandonBatch,
@@ -26,7 +26,7 @@ pub(super) async fn abandon(
     let leave = |partition: &Partition, lease| {
         partition.abandon(lease, AbandonDelay::Backoff);
     };
-    let_go(service, (kind, answer), token, leave).await
+    let_go(service, (kind, completion_kind), token, leave).await
 }
 
 /// Releases an item. If something in it was not completed, it is offered again immediately.
@@ -35,17 +35,17 @@ pub(super) async fn release(
     kind: WorkKind,
     token: Request<String>,
 ) -> Result<(), Status> {
-    let answer = match kind {
+    let completion_kind = match kind {
         WorkKind::Entity => CompletionKind::ReleaseBatch,
         WorkKind::Orchestration | WorkKind::Activity => CompletionKind::ReleaseTurn,
     };
     let leave = |partition: &Partition, lease| partition.release(lease);
-    let_go(service, (kind, answer), token, leave).await
+    let_go(service, (kind, completion_kind), token, leave).await
 }
 
 async fn let_go(
     service: &TaskHubService,
-    (kind, answer): (WorkKind, CompletionKind),
+    (kind, completion_kind): (WorkKind, CompletionKind),
     token: Request<String>,
     leave: impl FnOnce(&Partition, LeaseId),
 ) -> Result<(), Status> {
@@ -59,7 +59,7 @@ async fn let_go(
         None => {
             // All these messages only contain the token, in the same field.
             let message = ReleaseOrchestrationWorkItemRequest { completion_token };
-            item.forward(answer, &message).await?;
+            item.forward(completion_kind, &message).await?;
         }
     }
     Ok(())

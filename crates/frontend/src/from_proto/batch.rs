@@ -22,7 +22,7 @@ use crate::validation::fields::{
 };
 use crate::validation::rules::{ACTION_UNKNOWN, PAYLOAD_SIZE, RESULT_UNKNOWN};
 
-pub(crate) fn batch_answer(
+pub(crate) fn batch_response(
     result: EntityBatchResult,
     limits: &Limits,
 ) -> Result<BatchResponse, RuleViolation> {

@@ -122,7 +122,7 @@ mod tests {
             (raise("Paid", Some("12345")), &EVENT_INPUT, &PAYLOAD_SIZE),
         ];
         for (raised, row, rule) in cases {
-            let rejection = raised.expect_err("refused");
+            let rejection = raised.expect_err("rejected");
             assert!(rejection.is(row, rule), "{rejection}");
         }
     }

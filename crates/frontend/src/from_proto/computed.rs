@@ -79,7 +79,7 @@ pub(crate) fn computed_batch(
     let mut messages = sent(batch.messages, now, limits)?.posted;
     for message in &mut messages {
         if let Content::Event(event) = &message.content
-            && let Some(answer) = classic::plain_answer(event)
+            && let Some(answer) = classic::plain_result(event)
         {
             let event = event.clone();
             message.content = Content::Answer { event, answer };

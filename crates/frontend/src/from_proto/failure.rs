@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_cut_and_causes_keep_their_place() {
+    fn long_texts_are_cut_and_causes_keep_their_position() {
         let long = "ä".repeat(2_000_000);
         let got = stored(failure(
             &long,

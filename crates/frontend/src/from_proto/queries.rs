@@ -132,7 +132,7 @@ mod tests {
         Some(prost_types::Timestamp { seconds, nanos: 0 })
     }
 
-    fn place() -> TimePosition {
+    fn position() -> TimePosition {
         TimePosition {
             at: Timestamp::EPOCH,
             id: InstanceId::trusted("order-1"),
@@ -192,12 +192,12 @@ mod tests {
         );
         assert_eq!((first.size, first.detail), (7, Detail::Full));
         let second = page(InstanceQuery {
-            continuation_token: Some(first.listing.token(&place(), &KEY)),
+            continuation_token: Some(first.listing.token(&position(), &KEY)),
             max_instance_count: 8,
             fetch_inputs_and_outputs: false,
             ..asked
         });
-        assert_eq!(second.after, Some(place()));
+        assert_eq!(second.after, Some(position()));
     }
 
     #[test]
@@ -313,12 +313,12 @@ mod tests {
         })
         .expect("valid");
         assert_eq!((first.after, first.size), (None, 100));
-        let key = Some(first.listing.token(&place(), &KEY));
+        let key = Some(first.listing.token(&position(), &KEY));
         let second = list(ListInstanceIdsRequest {
             last_instance_key: key,
             ..asked
         });
-        let (last, era) = (place(), 0);
+        let (last, era) = (position(), 0);
         assert_eq!(second.expect("valid").after, Some(ExportKey { last, era }));
         let cases: [(_, &'static Row, &'static Rule); 2] = [
             (

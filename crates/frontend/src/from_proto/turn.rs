@@ -30,7 +30,7 @@ use crate::validation::rules::{
 };
 
 /// Converts the completion of a turn, or one part of it. `now` is the time of carried-over events that have none.
-pub(crate) fn answer(
+pub(crate) fn turn_response(
     response: OrchestratorResponse,
     now: Timestamp,
     limits: &Limits,
@@ -64,20 +64,20 @@ pub(crate) fn answer(
     }
 }
 
-/// Checks the number of actions in a complete answer, and replaces them with a rejection if there are too many. An answer
+/// Checks the number of actions in a whole completion, and replaces them with a rejection if there are too many. A completion
 /// with an earlier rejection stays as it is.
-pub(crate) fn whole(answer: TurnResponse, limits: &Limits) -> TurnResponse {
+pub(crate) fn whole(turn: TurnResponse, limits: &Limits) -> TurnResponse {
     let is_rejected = |it: &Decided| matches!(it.action, Action::Rejected(_));
-    match TURN_ACTION.actions(answer.actions.len(), limits) {
-        Err(rejection) if !answer.actions.iter().any(is_rejected) => TurnResponse {
+    match TURN_ACTION.actions(turn.actions.len(), limits) {
+        Err(rejection) if !turn.actions.iter().any(is_rejected) => TurnResponse {
             actions: vec![rejected(rejection.to_string())],
-            ..answer
+            ..turn
         },
-        Ok(()) | Err(_) => answer,
+        Ok(()) | Err(_) => turn,
     }
 }
 
-/// Returns the action with which the server fails the orchestration because of an invalid answer.
+/// Returns the action with which the server fails the orchestration because of an invalid completion.
 pub(crate) fn rejected(reason: String) -> Decided {
     Decided {
         id: INBOUND,
@@ -87,7 +87,7 @@ pub(crate) fn rejected(reason: String) -> Decided {
 
 #[expect(
     deprecated,
-    reason = "the .NET and Java SDKs still send answers in parts"
+    reason = "the .NET and Java SDKs still send completions in parts"
 )]
 fn is_first_part(response: &OrchestratorResponse) -> bool {
     response.chunk_index.is_none_or(|index| index <= 0)

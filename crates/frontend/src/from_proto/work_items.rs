@@ -78,7 +78,7 @@ pub(crate) fn session_spec(
     })
 }
 
-/// Returns whether a worker would drop a batch of operations without an answer, or fail it, because it runs no entities at all.
+/// Returns whether a worker would drop a batch of operations without a completion, or fail it, because it runs no entities at all.
 ///
 /// Java sends a limit for entities exactly if it hosts some. Go 0.6 has none and sends an empty request, while Go 1.0 always sends
 /// its limits. Other SDKs may run entities without a limit.

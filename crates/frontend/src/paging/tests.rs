@@ -19,7 +19,7 @@ fn filter() -> InstanceFilter {
     }
 }
 
-fn place() -> TimePosition {
+fn position() -> TimePosition {
     TimePosition {
         at: Timestamp {
             seconds: -5,
@@ -86,13 +86,13 @@ fn a_page_that_would_be_too_large_is_shorter_but_never_empty() {
 }
 
 #[test]
-fn a_token_leads_back_to_its_place_in_its_own_query_only() {
+fn a_token_leads_back_to_its_position_in_its_own_query_only() {
     let listing = Listing::of_instances(&filter());
-    let token = listing.token(&place(), &KEY);
+    let token = listing.token(&position(), &KEY);
     let opened = |listing: Listing, token: &str| {
         listing.position::<TimePosition>(&QUERY_TOKEN, Some(token), &KEY)
     };
-    assert_eq!(opened(listing, &token), Ok(Some(place())));
+    assert_eq!(opened(listing, &token), Ok(Some(position())));
     assert_eq!(opened(listing, ""), Ok(None));
     assert_eq!(
         listing.position::<TimePosition>(&QUERY_TOKEN, None, &KEY),
@@ -135,7 +135,7 @@ fn a_token_leads_back_to_its_place_in_its_own_query_only() {
         completed: Span::default(),
     });
     assert!(opened(ended, &token).is_err());
-    assert!(opened(listing, &ended.token(&place(), &KEY)).is_err());
+    assert!(opened(listing, &ended.token(&position(), &KEY)).is_err());
     for garbage in ["0", "garbage", "é", &"A".repeat(100_000), &token[1..]] {
         assert!(opened(listing, garbage).is_err());
     }
@@ -147,12 +147,12 @@ fn sealed_payloads_of_another_layout_are_rejected() {
     let sealed = |payload: &[u8]| paging::seal(listing.kind, listing.hub, payload, &KEY);
     let mut whole = vec![VERSION];
     whole.extend(listing.fingerprint.to_le_bytes());
-    place().put(&mut whole);
+    position().put(&mut whole);
     let read = |payload: &[u8]| {
         let token = sealed(payload);
         listing.position::<TimePosition>(&QUERY_TOKEN, Some(&token), &KEY)
     };
-    assert_eq!(read(&whole), Ok(Some(place())));
+    assert_eq!(read(&whole), Ok(Some(position())));
     let id_begins = 1 + 8 + 8 + 4;
     for end in 0..=id_begins {
         assert!(read(&whole[..end]).is_err(), "{end} bytes");

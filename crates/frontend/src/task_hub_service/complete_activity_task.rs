@@ -13,8 +13,8 @@ use tonic::{Request, Status};
 use super::completion::{self, Completed, CompletionContext};
 use super::{Completion, RpcResult, TaskHubService};
 use crate::rpc::Rpc;
-use crate::validation::fields::ANSWER_ID;
-use crate::work_item::answered_probe;
+use crate::validation::fields::COMPLETION_ID;
+use crate::work_item::completed_probe;
 use crate::{from_proto, metadata};
 
 impl Completion for ActivityResponse {
@@ -22,7 +22,7 @@ impl Completion for ActivityResponse {
         service: &TaskHubService,
         request: Request<Box<Self>>,
     ) -> impl Future<Output = RpcResult<CompleteTaskResponse>> + Send {
-        service.answer(Rpc::CompleteActivityTask, call(service, request))
+        service.respond(Rpc::CompleteActivityTask, call(service, request))
     }
 }
 
@@ -35,7 +35,7 @@ async fn call(
     let hub = service.hub(request.metadata()).await?;
     let worker = metadata::worker(&request);
     let response = request.into_inner();
-    if let Some(probe) = answered_probe(&response) {
+    if let Some(probe) = completed_probe(&response) {
         // Boxed, because it is rare and would enlarge the future of every call.
         Box::pin(service.dependencies.router.hold_probe(hub, probe)).await;
     } else if let Some((client, lease)) = find(service, hub, &response)? {
@@ -73,7 +73,7 @@ fn find(
 ) -> Result<Option<(PartitionClient, Option<LeaseId>)>, Status> {
     let router = &service.dependencies.router;
     if response.completion_token.is_empty() {
-        let key = ANSWER_ID.orchestration(hub, &response.instance_id)?;
+        let key = COMPLETION_ID.orchestration(hub, &response.instance_id)?;
         return Ok(Some((router.client(&key), None)));
     }
     let found = router.by_token(hub, WorkKind::Activity, &response.completion_token);

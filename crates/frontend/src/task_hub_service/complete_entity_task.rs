@@ -45,14 +45,18 @@ pub(super) async fn complete(
         return Ok(Completed::NotLeased(result));
     };
     let token = std::mem::take(&mut result.completion_token);
-    let mut answer = from_proto::batch_answer(result, &context.limits_in(hub));
-    if let Ok(answer) = &mut answer {
-        new_traces::start_in_batch(answer, context.start_trace_percent, &token);
+    let mut completion = from_proto::batch_response(result, &context.limits_in(hub));
+    if let Ok(completion) = &mut completion {
+        new_traces::start_in_batch(completion, context.start_trace_percent, &token);
     }
-    match answer {
-        Ok(answer) => match &context.interceptor {
-            Some(interceptor) => interceptor.batch(partition, &token, lease, answer).await?,
-            None => partition.complete_batch(lease, answer).await?,
+    match completion {
+        Ok(completion) => match &context.interceptor {
+            Some(interceptor) => {
+                interceptor
+                    .batch(partition, &token, lease, completion)
+                    .await?
+            }
+            None => partition.complete_batch(lease, completion).await?,
         },
         Err(rejection) => {
             let failure = from_proto::batch_failure(&rejection);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   part 0, part 1, … ─► buffered with the lease ────┐
-//!   last part, or the whole answer ──────────────────┴─► decided and committed as one
+//!   last part, or the whole completion ──────────────┴─► decided and committed as one
 //! ```
 
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -21,7 +21,7 @@ use super::completion::{self, Completed, CompletionContext};
 use super::{Completion, RpcResult, TaskHubService};
 use crate::from_proto;
 use crate::rpc::Rpc;
-use crate::validation::fields::{ANSWER_ID, PART_TOKEN};
+use crate::validation::fields::{COMPLETION_ID, PART_TOKEN};
 use crate::validation::rules::REQUIRED;
 
 impl Completion for OrchestratorResponse {
@@ -29,11 +29,11 @@ impl Completion for OrchestratorResponse {
         service: &TaskHubService,
         request: Request<Box<Self>>,
     ) -> impl Future<Output = RpcResult<CompleteTaskResponse>> + Send {
-        service.answer(Rpc::CompleteOrchestratorTask, call(service, request))
+        service.respond(Rpc::CompleteOrchestratorTask, call(service, request))
     }
 }
 
-/// Accepts a stale answer without effect: the .NET worker repeats calls whose response was lost, and the Java worker
+/// Accepts a stale completion without effect: the .NET worker repeats calls whose response was lost, and the Java worker
 /// closes its stream on any error.
 async fn call(
     service: &TaskHubService,
@@ -52,7 +52,7 @@ async fn call(
 }
 
 /// Returns the partition of the turn, and its lease. Workers built on the older contract do not echo the completion
-/// token, and answer in one piece; an instance has at most one leased turn.
+/// token, and send the completion in one piece; an instance has at most one leased turn.
 fn find(
     service: &TaskHubService,
     hub: HubId,
@@ -63,14 +63,14 @@ fn find(
         if part(response) != Part::Last {
             return Err(PART_TOKEN.reject(&REQUIRED, "").into());
         }
-        let key = ANSWER_ID.orchestration(hub, &response.instance_id)?;
+        let key = COMPLETION_ID.orchestration(hub, &response.instance_id)?;
         return Ok(Some((router.client(&key), None)));
     }
     let found = router.by_token(hub, WorkKind::Orchestration, &response.completion_token);
     Ok(found.map(|(client, lease)| (client, Some(lease))))
 }
 
-/// Completes the turn, or buffers a part of its answer, if the turn is leased here. `is_repeated` says whether this
+/// Completes the turn, or buffers a part of its completion, if the turn is leased here. `is_repeated` says whether this
 /// partition may have got the same call before.
 pub(super) async fn complete(
     context: &CompletionContext,
@@ -93,11 +93,11 @@ pub(super) async fn complete(
         (Some(id), Part::Last) => partition.turn_lease(id),
         (None, _) => {
             let id = InstanceId::trusted(response.instance_id.as_str());
-            let answer = TokenlessResponse {
+            let completion = TokenlessResponse {
                 digest: digest(&response),
                 is_repeated,
             };
-            match partition.turn_lease_of(&InstanceKey::new(hub, id), answer) {
+            match partition.turn_lease_of(&InstanceKey::new(hub, id), completion) {
                 Attribution::Lease(lease) => Some(lease),
                 Attribution::Unconfirmed => return Ok(Completed::Yes),
                 Attribution::Late => None,
@@ -107,7 +107,7 @@ pub(super) async fn complete(
     let Some(mut lease) = lease else {
         return Ok(Completed::NotLeased(response));
     };
-    let last = answer(context, hub, *response);
+    let last = converted(context, hub, *response);
     // Earlier parts stay buffered until the lease ends, because a worker whose call fails repeats only the last part.
     let whole = match lease.earlier.take() {
         Some(earlier) => after(earlier, last),
@@ -122,7 +122,7 @@ pub(super) async fn complete(
     Ok(Completed::Yes)
 }
 
-/// Returns a number that is equal for answers that decide the same. The Go SDK sends its actions in a random order.
+/// Returns a number that is equal for completions that decide the same. The Go SDK sends its actions in a random order.
 fn digest(response: &OrchestratorResponse) -> u64 {
     let mut actions = Vec::from_iter(&response.actions);
     actions.sort_by_key(|action| action.id);
@@ -147,7 +147,7 @@ enum Part {
 
 #[expect(
     deprecated,
-    reason = "the .NET and Java SDKs still send answers in parts"
+    reason = "the .NET and Java SDKs still send completions in parts"
 )]
 fn part(response: &OrchestratorResponse) -> Part {
     if response.requires_history {
@@ -161,12 +161,16 @@ fn part(response: &OrchestratorResponse) -> Part {
     }
 }
 
-fn answer(context: &CompletionContext, hub: HubId, response: OrchestratorResponse) -> TurnResponse {
-    from_proto::answer(response, context.clock.now(), &context.limits_in(hub))
+fn converted(
+    context: &CompletionContext,
+    hub: HubId,
+    response: OrchestratorResponse,
+) -> TurnResponse {
+    from_proto::turn_response(response, context.clock.now(), &context.limits_in(hub))
 }
 
-/// Buffers a part of an answer. Parts that are too large together fail the orchestration, because its worker would send
-/// the same answer again.
+/// Buffers a part of a completion. Parts that are too large together fail the orchestration, because its worker would send
+/// the same completion again.
 async fn buffer(
     context: &CompletionContext,
     partition: &Partition,
@@ -179,7 +183,7 @@ async fn buffer(
         return Ok(Completed::NotLeased(response));
     }
     let bytes = response.encoded_len();
-    let part = answer(context, hub, *response);
+    let part = converted(context, hub, *response);
     if let Err(too_large) = partition.buffer_partial(id, index, part, bytes)
         && let Some(lease) = partition.turn_lease(id)
     {
@@ -218,7 +222,7 @@ mod tests {
     #[test]
     #[expect(
         deprecated,
-        reason = "the .NET and Java SDKs still send answers in parts"
+        reason = "the .NET and Java SDKs still send completions in parts"
     )]
     fn a_call_is_whole_partial_or_a_plea_for_history() {
         let response = |requires_history, is_partial, chunk_index| OrchestratorResponse {
@@ -241,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_agree_if_only_the_order_of_their_actions_differs() {
+    fn completions_agree_if_only_the_order_of_their_actions_differs() {
         use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType::ScheduleTask;
         use longhaul_proto::sidecar::{OrchestratorAction, ScheduleTaskAction};
         let of = |inputs: &[(i32, &str)], custom_status: Option<&str>| {
@@ -258,14 +262,14 @@ mod tests {
                 ..Default::default()
             })
         };
-        let answer = of(&[(0, "Ann"), (1, "Bob")], None);
-        assert_eq!(of(&[(1, "Bob"), (0, "Ann")], None), answer);
+        let completion = of(&[(0, "Ann"), (1, "Bob")], None);
+        assert_eq!(of(&[(1, "Bob"), (0, "Ann")], None), completion);
         for other in [
             of(&[(0, "Bob"), (1, "Ann")], None),
             of(&[(0, "Ann")], None),
             of(&[(0, "Ann"), (1, "Bob")], Some("paid")),
         ] {
-            assert_ne!(other, answer);
+            assert_ne!(other, completion);
         }
     }
 

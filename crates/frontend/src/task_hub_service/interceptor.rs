@@ -15,7 +15,7 @@ pub trait CommitInterceptor: Send + Sync + 'static {
         &'a self,
         partition: &'a Partition,
         lease: TurnLease,
-        answer: TurnResponse,
+        completion: TurnResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>>;
 
     /// Is called instead of [`Partition::complete_activity`].
@@ -32,6 +32,6 @@ pub trait CommitInterceptor: Send + Sync + 'static {
         partition: &'a Partition,
         token: &'a str,
         lease: BatchLease,
-        answer: BatchResponse,
+        completion: BatchResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>>;
 }

@@ -1,6 +1,6 @@
 //! `TaskHubSidecarService`. Each RPC, or small group of related RPCs, has a file.
 //!
-//! The methods here only call these files. They run inside [`TaskHubService::answer`], which counts the calls. There
+//! The methods here only call these files. They run inside [`TaskHubService::respond`], which counts the calls. There
 //! are no spans, maps or additional boxes on this path, so that a call costs little more than the transport.
 
 mod abandon;
@@ -134,7 +134,7 @@ impl TaskHubService {
     }
 
     /// Runs a call, and counts its result. This is not an `async fn`, because its future would contain the call twice.
-    pub(crate) fn answer<T>(
+    pub(crate) fn respond<T>(
         &self,
         rpc: Rpc,
         call: impl Future<Output = Result<T, Status>>,
@@ -142,7 +142,7 @@ impl TaskHubService {
         let began = Instant::now();
         call.map(move |outcome| {
             let code = outcome.as_ref().err().map_or(Code::Ok, Status::code);
-            self.meters.answered(rpc, code, began.elapsed());
+            self.meters.responded(rpc, code, began.elapsed());
             match &outcome {
                 Ok(_) => tracing::trace!(rpc = rpc.name(), "answered"),
                 Err(status) => tracing::debug!(
@@ -239,7 +239,7 @@ impl TaskHubSidecarService for TaskHubService {
     type GetWorkItemsStream = WorkItemStream;
 
     async fn hello(&self, request: Request<()>) -> RpcResult<()> {
-        self.answer(Rpc::Hello, async {
+        self.respond(Rpc::Hello, async {
             // This also succeeds while the node shuts down, because Node.js workers give up if their first call fails.
             self.check_hub(&request).await
         })
@@ -250,7 +250,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<CreateInstanceRequest>,
     ) -> RpcResult<CreateInstanceResponse> {
-        self.answer(Rpc::StartInstance, start_instance::call(self, request))
+        self.respond(Rpc::StartInstance, start_instance::call(self, request))
             .await
     }
 
@@ -258,7 +258,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<GetInstanceRequest>,
     ) -> RpcResult<GetInstanceResponse> {
-        self.answer(Rpc::GetInstance, get_instance::call(self, request))
+        self.respond(Rpc::GetInstance, get_instance::call(self, request))
             .await
     }
 
@@ -266,7 +266,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<GetInstanceRequest>,
     ) -> RpcResult<GetInstanceResponse> {
-        self.answer(
+        self.respond(
             Rpc::WaitForInstanceStart,
             wait_for_instance::start(self, request),
         )
@@ -277,7 +277,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<GetInstanceRequest>,
     ) -> RpcResult<GetInstanceResponse> {
-        self.answer(
+        self.respond(
             Rpc::WaitForInstanceCompletion,
             wait_for_instance::completion(self, request),
         )
@@ -288,7 +288,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<RaiseEventRequest>,
     ) -> RpcResult<RaiseEventResponse> {
-        self.answer(Rpc::RaiseEvent, raise_event::call(self, request))
+        self.respond(Rpc::RaiseEvent, raise_event::call(self, request))
             .await
     }
 
@@ -296,7 +296,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<TerminateRequest>,
     ) -> RpcResult<TerminateResponse> {
-        self.answer(Rpc::TerminateInstance, lifecycle::terminate(self, request))
+        self.respond(Rpc::TerminateInstance, lifecycle::terminate(self, request))
             .await
     }
 
@@ -304,12 +304,12 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<SuspendRequest>,
     ) -> RpcResult<SuspendResponse> {
-        self.answer(Rpc::SuspendInstance, lifecycle::suspend(self, request))
+        self.respond(Rpc::SuspendInstance, lifecycle::suspend(self, request))
             .await
     }
 
     async fn resume_instance(&self, request: Request<ResumeRequest>) -> RpcResult<ResumeResponse> {
-        self.answer(Rpc::ResumeInstance, lifecycle::resume(self, request))
+        self.respond(Rpc::ResumeInstance, lifecycle::resume(self, request))
             .await
     }
 
@@ -317,7 +317,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<RestartInstanceRequest>,
     ) -> RpcResult<RestartInstanceResponse> {
-        self.answer(Rpc::RestartInstance, restart_instance::call(self, request))
+        self.respond(Rpc::RestartInstance, restart_instance::call(self, request))
             .await
     }
 
@@ -325,7 +325,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<RewindInstanceRequest>,
     ) -> RpcResult<RewindInstanceResponse> {
-        self.answer(Rpc::RewindInstance, rewind_instance::call(self, request))
+        self.respond(Rpc::RewindInstance, rewind_instance::call(self, request))
             .await
     }
 
@@ -333,7 +333,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<QueryInstancesRequest>,
     ) -> RpcResult<QueryInstancesResponse> {
-        self.answer(Rpc::QueryInstances, query_instances::call(self, request))
+        self.respond(Rpc::QueryInstances, query_instances::call(self, request))
             .await
     }
 
@@ -341,7 +341,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<ListInstanceIdsRequest>,
     ) -> RpcResult<ListInstanceIdsResponse> {
-        self.answer(Rpc::ListInstanceIds, list_instance_ids::call(self, request))
+        self.respond(Rpc::ListInstanceIds, list_instance_ids::call(self, request))
             .await
     }
 
@@ -349,7 +349,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<PurgeInstancesRequest>,
     ) -> RpcResult<PurgeInstancesResponse> {
-        self.answer(Rpc::PurgeInstances, purge_instances::call(self, request))
+        self.respond(Rpc::PurgeInstances, purge_instances::call(self, request))
             .await
     }
 
@@ -357,7 +357,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<StreamInstanceHistoryRequest>,
     ) -> RpcResult<Self::StreamInstanceHistoryStream> {
-        self.answer(
+        self.respond(
             Rpc::StreamInstanceHistory,
             stream_instance_history::call(self, request),
         )
@@ -368,7 +368,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<SkipGracefulOrchestrationTerminationsRequest>,
     ) -> RpcResult<SkipGracefulOrchestrationTerminationsResponse> {
-        self.answer(
+        self.respond(
             Rpc::SkipGracefulOrchestrationTerminations,
             skip_graceful::call(self, request),
         )
@@ -379,7 +379,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<GetWorkItemsRequest>,
     ) -> RpcResult<Self::GetWorkItemsStream> {
-        self.answer(Rpc::GetWorkItems, get_work_items::call(self, request))
+        self.respond(Rpc::GetWorkItems, get_work_items::call(self, request))
             .await
     }
 
@@ -401,7 +401,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<EntityBatchResult>,
     ) -> RpcResult<CompleteTaskResponse> {
-        self.answer(
+        self.respond(
             Rpc::CompleteEntityTask,
             complete_entity_task::call(self, request),
         )
@@ -412,7 +412,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<AbandonActivityTaskRequest>,
     ) -> RpcResult<AbandonActivityTaskResponse> {
-        self.answer(Rpc::AbandonTaskActivityWorkItem, async {
+        self.respond(Rpc::AbandonTaskActivityWorkItem, async {
             abandon::call(
                 self,
                 request.metadata(),
@@ -429,7 +429,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<AbandonOrchestrationTaskRequest>,
     ) -> RpcResult<AbandonOrchestrationTaskResponse> {
-        self.answer(Rpc::AbandonTaskOrchestratorWorkItem, async {
+        self.respond(Rpc::AbandonTaskOrchestratorWorkItem, async {
             abandon::call(
                 self,
                 request.metadata(),
@@ -446,7 +446,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<AbandonEntityTaskRequest>,
     ) -> RpcResult<AbandonEntityTaskResponse> {
-        self.answer(Rpc::AbandonTaskEntityWorkItem, async {
+        self.respond(Rpc::AbandonTaskEntityWorkItem, async {
             abandon::call(
                 self,
                 request.metadata(),
@@ -463,12 +463,12 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<SignalEntityRequest>,
     ) -> RpcResult<SignalEntityResponse> {
-        self.answer(Rpc::SignalEntity, signal_entity::call(self, request))
+        self.respond(Rpc::SignalEntity, signal_entity::call(self, request))
             .await
     }
 
     async fn get_entity(&self, request: Request<GetEntityRequest>) -> RpcResult<GetEntityResponse> {
-        self.answer(Rpc::GetEntity, get_entity::call(self, request))
+        self.respond(Rpc::GetEntity, get_entity::call(self, request))
             .await
     }
 
@@ -476,7 +476,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<QueryEntitiesRequest>,
     ) -> RpcResult<QueryEntitiesResponse> {
-        self.answer(Rpc::QueryEntities, query_entities::call(self, request))
+        self.respond(Rpc::QueryEntities, query_entities::call(self, request))
             .await
     }
 
@@ -484,7 +484,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<CleanEntityStorageRequest>,
     ) -> RpcResult<CleanEntityStorageResponse> {
-        self.answer(
+        self.respond(
             Rpc::CleanEntityStorage,
             clean_entity_storage::call(self, &request),
         )
@@ -495,7 +495,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<CreateTaskHubRequest>,
     ) -> RpcResult<CreateTaskHubResponse> {
-        self.answer(Rpc::CreateTaskHub, create_task_hub::call(self, request))
+        self.respond(Rpc::CreateTaskHub, create_task_hub::call(self, request))
             .await
     }
 
@@ -503,7 +503,7 @@ impl TaskHubSidecarService for TaskHubService {
         &self,
         request: Request<DeleteTaskHubRequest>,
     ) -> RpcResult<DeleteTaskHubResponse> {
-        self.answer(Rpc::DeleteTaskHub, delete_task_hub::call(self, request))
+        self.respond(Rpc::DeleteTaskHub, delete_task_hub::call(self, request))
             .await
     }
 }

@@ -28,7 +28,7 @@ pub(super) trait Listed: Sized {
     /// The item's position in the listing.
     type Position: Ord + Clone;
 
-    fn place(&self) -> Self::Position;
+    fn position(&self) -> Self::Position;
 
     /// Returns the size of its payloads in bytes.
     fn bytes(&self) -> usize;
@@ -37,7 +37,7 @@ pub(super) trait Listed: Sized {
 impl Listed for InstanceView {
     type Position = TimePosition;
 
-    fn place(&self) -> TimePosition {
+    fn position(&self) -> TimePosition {
         TimePosition {
             at: self.created_at,
             id: self.key.id.clone(),
@@ -52,7 +52,7 @@ impl Listed for InstanceView {
 impl Listed for TimePosition {
     type Position = Self;
 
-    fn place(&self) -> Self {
+    fn position(&self) -> Self {
         self.clone()
     }
 
@@ -64,7 +64,7 @@ impl Listed for TimePosition {
 impl Listed for EntityView {
     type Position = longhaul_types::InstanceId;
 
-    fn place(&self) -> Self::Position {
+    fn position(&self) -> Self::Position {
         self.id.clone()
     }
 
@@ -119,7 +119,7 @@ where
             let least = feeds
                 .iter_mut()
                 .filter(|feed| !feed.items.is_empty())
-                .min_by_key(|feed| feed.items.front().map(T::place));
+                .min_by_key(|feed| feed.items.front().map(T::position));
             let Some(item) = least.and_then(|feed| feed.items.pop_front()) else {
                 return Ok(Rendered {
                     items: page.into_items(),
@@ -128,7 +128,7 @@ where
                 });
             };
             match page.take(render(&item)?) {
-                Taken::Yes => last = Some(item.place()),
+                Taken::Yes => last = Some(item.position()),
                 Taken::No => {
                     return Ok(Rendered {
                         items: page.into_items(),
@@ -176,7 +176,7 @@ impl<T: Listed> Feed<T> {
         let bytes: usize = found.iter().map(T::bytes).sum();
         self.has_more = found.len() >= limit || bytes >= limits::SEARCH_BYTES_MAX;
         if let Some(last) = found.last() {
-            self.after = Some(last.place());
+            self.after = Some(last.position());
         }
         self.items = found.into();
         Ok(())

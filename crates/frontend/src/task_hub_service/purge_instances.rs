@@ -41,7 +41,7 @@ use crate::{metadata, validation};
 const TARGETS_MAX: usize = 128;
 
 /// Time between the response and the caller's deadline. Some SDKs set the deadline to the timeout of the filter.
-const ANSWER_MARGIN: Duration = Duration::from_millis(250);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 
 /// Notes for the audit log which instances a request names.
 fn note(audit: &Audit, request: &PurgeInstancesRequest) {
@@ -75,7 +75,7 @@ pub(crate) async fn call(
     let recursive = request.recursive;
     let purge = from_proto::purge(request, hub)?;
     let until = [
-        timeout.map(|timeout| timeout.saturating_sub(ANSWER_MARGIN)),
+        timeout.map(|timeout| timeout.saturating_sub(RESPONSE_MARGIN)),
         purge.timeout(),
     ];
     let mut sweep = Sweep {
@@ -195,7 +195,7 @@ impl Sweep<'_> {
                 .query_instances(filter.clone(), after, TARGETS_MAX)
                 .await
                 .map_err(|error| status::of_read_error(&error))?;
-            after = found.last().map(Listed::place);
+            after = found.last().map(Listed::position);
             if after.is_none() {
                 return Ok(Reached::TheEnd);
             }

@@ -19,7 +19,7 @@ use crate::{metadata, status};
 ///
 /// At the deadline, the transport would end the call with CANCELLED, but SDKs only report a timeout after
 /// DEADLINE_EXCEEDED.
-const ANSWER_MARGIN: Duration = Duration::from_millis(5);
+const RESPONSE_MARGIN: Duration = Duration::from_millis(5);
 
 pub(crate) async fn start(
     service: &TaskHubService,
@@ -66,7 +66,7 @@ async fn wait(
 }
 
 async fn expiry(timeout: Option<Duration>) {
-    match timeout.map(|timeout| timeout.saturating_sub(ANSWER_MARGIN)) {
+    match timeout.map(|timeout| timeout.saturating_sub(RESPONSE_MARGIN)) {
         // The shortest sleep lasts until the clock's next tick.
         Some(Duration::ZERO) => {}
         Some(left) => tokio::time::sleep(left).await,

@@ -58,14 +58,14 @@ impl Connection {
 
     pub(crate) async fn send(&self, request: Request<Full<Bytes>>) -> CallResponse {
         let mut requests = self.0.clone();
-        let answer = async {
+        let call = async {
             requests.ready().await.expect("the connection is open");
             let response = requests.send_request(request).await;
-            read(response.expect("answered")).await
+            read(response.expect("a response")).await
         };
-        tokio::time::timeout(TIMEOUT, answer)
+        tokio::time::timeout(TIMEOUT, call)
             .await
-            .expect("answered in time")
+            .expect("a response in time")
     }
 }
 
@@ -109,13 +109,13 @@ pub(crate) fn framed(message: &[u8]) -> Vec<u8> {
 /// Reads a response up to its first message, or to its end if it has none.
 async fn read(response: Response<Incoming>) -> CallResponse {
     let (head, mut body) = response.into_parts();
-    let mut answered = CallResponse {
+    let mut outcome = CallResponse {
         http: head.status,
         status: Status::from_header_map(&head.headers),
         message: None,
     };
     let mut bytes = Vec::new();
-    while answered.status.is_none() && answered.message.is_none() {
+    while outcome.status.is_none() && outcome.message.is_none() {
         let Some(frame) = body.frame().await else {
             break;
         };
@@ -123,15 +123,15 @@ async fn read(response: Response<Incoming>) -> CallResponse {
         match frame.into_data() {
             Ok(data) => {
                 bytes.extend_from_slice(data.chunk());
-                answered.message = whole(&bytes);
+                outcome.message = whole(&bytes);
             }
-            Err(frame) => answered.status = trailers(frame.trailers_ref()),
+            Err(frame) => outcome.status = trailers(frame.trailers_ref()),
         }
     }
-    if answered.message.is_some() && answered.status.is_none() {
-        answered.status = Some(Status::ok(""));
+    if outcome.message.is_some() && outcome.status.is_none() {
+        outcome.status = Some(Status::ok(""));
     }
-    answered
+    outcome
 }
 
 fn trailers(trailers: Option<&HeaderMap>) -> Option<Status> {

@@ -51,20 +51,20 @@ impl Worker {
         let Request::OrchestratorRequest(turn) = request else {
             panic!("not a turn: {request:?}")
         };
-        let answer = OrchestratorResponse {
+        let completion = OrchestratorResponse {
             instance_id: turn.instance_id.clone(),
             actions: decide(&turn),
             completion_token,
             ..Default::default()
         };
-        let answered = self.client.complete_orchestrator_task(answer).await;
-        answered.expect("committed");
+        let outcome = self.client.complete_orchestrator_task(completion).await;
+        outcome.expect("committed");
     }
 
     /// Completes the next turn in parts.
     #[expect(
         deprecated,
-        reason = "the .NET and Java SDKs still send answers in parts"
+        reason = "the .NET and Java SDKs still send completions in parts"
     )]
     pub(crate) async fn turn_in_parts(&mut self, parts: Vec<Vec<OrchestratorAction>>) {
         let (request, completion_token) = self.next().await;
@@ -81,8 +81,8 @@ impl Worker {
                 chunk_index: i32::try_from(index).ok(),
                 ..Default::default()
             };
-            let answered = self.client.complete_orchestrator_task(part).await;
-            answered.expect("taken");
+            let outcome = self.client.complete_orchestrator_task(part).await;
+            outcome.expect("taken");
         }
     }
 
@@ -93,15 +93,15 @@ impl Worker {
             panic!("not an activity: {request:?}")
         };
         let instance = activity.orchestration_instance.clone();
-        let answer = ActivityResponse {
+        let completion = ActivityResponse {
             instance_id: instance.expect("of an instance").instance_id,
             task_id: activity.task_id,
             result: Some(run(&activity)),
             completion_token,
             ..Default::default()
         };
-        let answered = self.client.complete_activity_task(answer).await;
-        answered.expect("committed");
+        let outcome = self.client.complete_activity_task(completion).await;
+        outcome.expect("committed");
     }
 
     /// Takes the next turn, and requests its whole history.
@@ -113,8 +113,8 @@ impl Worker {
             completion_token,
             ..Default::default()
         };
-        let answered = self.client.complete_orchestrator_task(plea).await;
-        answered.expect("taken");
+        let outcome = self.client.complete_orchestrator_task(plea).await;
+        outcome.expect("taken");
     }
 
     /// Takes the next turn, and abandons it.
@@ -122,11 +122,11 @@ impl Worker {
         let (request, completion_token) = self.next().await;
         assert!(matches!(request, Request::OrchestratorRequest(_)));
         let abandoned = AbandonOrchestrationTaskRequest { completion_token };
-        let answered = self
+        let outcome = self
             .client
             .abandon_task_orchestrator_work_item(abandoned)
             .await;
-        answered.expect("taken");
+        outcome.expect("taken");
     }
 
     /// Runs the next batch of entity operations.
@@ -135,12 +135,12 @@ impl Worker {
         let Request::EntityRequestV2(batch) = request else {
             panic!("not a batch: {request:?}")
         };
-        let answer = EntityBatchResult {
+        let completion = EntityBatchResult {
             completion_token,
             ..run(&batch)
         };
-        let answered = self.client.complete_entity_task(answer).await;
-        answered.expect("committed");
+        let outcome = self.client.complete_entity_task(completion).await;
+        outcome.expect("committed");
     }
 }
 

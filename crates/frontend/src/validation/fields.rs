@@ -53,7 +53,7 @@ const COMPUTING_BATCHES: &[Rpc] = &[
     CompleteEntityWorkItemWithExtendedSession,
 ];
 /// Calls by which a client completes a work item of any kind.
-const ANSWERING: &[Rpc] = &[
+const COMPLETING: &[Rpc] = &[
     CompleteActivityWorkItem,
     CompleteOrchestrationWorkItem,
     CompleteOrchestrationWorkItemWithExtendedSession,
@@ -165,7 +165,7 @@ rows! {
     FILTER_ENTITIES = &[GetWorkItems], "workItemFilters.entities", [FILTER_COUNT, NAME_LENGTH];
 
     /// Only checked if there is no completion token.
-    ANSWER_ID = &[CompleteActivityTask, CompleteOrchestratorTask], "instanceId (without completionToken)", [REQUIRED, ID_LENGTH, ID_CONTROL, ID_RESERVED];
+    COMPLETION_ID = &[CompleteActivityTask, CompleteOrchestratorTask], "instanceId (without completionToken)", [REQUIRED, ID_LENGTH, ID_CONTROL, ID_RESERVED];
     PART_TOKEN = &[CompleteOrchestratorTask], "completionToken (of a part)", [REQUIRED];
     BATCH_TOKEN = &[CompleteEntityTask], "completionToken", [REQUIRED];
     ABANDON_TOKEN = ABANDONING, "completionToken", [REQUIRED];
@@ -231,8 +231,8 @@ rows! {
     STATE_ID = &[GetOrchestrationRuntimeState], "instance.instanceId", [REQUIRED, ID_LENGTH, ID_CONTROL, NO_INSTANCE];
     STATE_EXECUTION = &[GetOrchestrationRuntimeState], "instance.executionId", [NO_EXECUTION];
 
-    WORK_TOKEN = ANSWERING, "completionToken", [REQUIRED, NO_WORK_ITEM];
-    WORK_ANSWER = ANSWERING, "(answer)", [NOT_ANSWERABLE] => Outcome::RejectedOfItem;
+    WORK_TOKEN = COMPLETING, "completionToken", [REQUIRED, NO_WORK_ITEM];
+    WORK_COMPLETION = COMPLETING, "(answer)", [NOT_COMPLETABLE] => Outcome::RejectedOfItem;
     ACTIVITY_EVENT = &[CompleteActivityWorkItem], "responseEvent", [EVENT_KIND];
     RUNTIME_STATUS = COMPUTING_TURNS, "runtimeStatus", [STATUS] => FAILS;
     NEW_STATUS = COMPUTING_TURNS, "customStatus", [PAYLOAD_SIZE] => FAILS;

@@ -84,14 +84,14 @@ pub(crate) fn page() -> String {
             "\n## {status}\n\n| Condition | Calls and fields |\n|---|---|"
         )
         .expect("a string takes everything");
-        for (condition, places) in conditions {
-            let places = places
+        for (condition, locations) in conditions {
+            let locations = locations
                 .iter()
                 .map(|(calls, fields)| format!("{calls}: {}", fields.join(", ")));
             writeln!(
                 page,
                 "| {condition} | {} |",
-                Vec::from_iter(places).join("<br>")
+                Vec::from_iter(locations).join("<br>")
             )
             .expect("a string takes everything");
         }

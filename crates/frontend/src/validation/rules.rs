@@ -378,7 +378,7 @@ pub(crate) static NO_WORK_ITEM: Rule = rule(
     "unknown, or already completed",
     "Work item {found} not found: it was answered before, or has been handed out again since",
 );
-pub(crate) static NOT_ANSWERABLE: Rule = rule(
+pub(crate) static NOT_COMPLETABLE: Rule = rule(
     InvalidArgument,
     "a result that does not match the work item",
     "the work item cannot be completed like this: {found}",

@@ -17,7 +17,7 @@ fn every_call_is_in_the_table() {
 
 #[test]
 fn rows_have_rules_and_a_field_has_one_row_for_each_call() {
-    for (place, row) in ALL.iter().enumerate() {
+    for (index, row) in ALL.iter().enumerate() {
         assert!(!row.rules.is_empty() && !row.rpcs.is_empty(), "{row:?}");
         for (at, rule) in row.rules.iter().enumerate() {
             assert!(
@@ -25,7 +25,7 @@ fn rows_have_rules_and_a_field_has_one_row_for_each_call() {
                 "twice in {row:?}: {rule:?}"
             );
         }
-        for other in &ALL[..place] {
+        for other in &ALL[..index] {
             let same =
                 row.field == other.field && row.rules.iter().any(|it| other.rules.contains(it));
             let shared = row.rpcs.iter().any(|rpc| other.rpcs.contains(rpc));

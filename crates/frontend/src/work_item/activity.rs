@@ -27,7 +27,7 @@ const ACTIVITY_REQUEST: u32 = 2;
 /// Field of `HistoryEvent`.
 const TASK_SCHEDULED: u32 = 6;
 
-/// Place of a field of `TaskScheduledEvent` in `ActivityRequest`.
+/// Location of a field of `TaskScheduledEvent` in `ActivityRequest`.
 enum FieldLocation {
     /// Name, version and input have the same number.
     Kept,
@@ -37,7 +37,7 @@ enum FieldLocation {
     Dropped,
 }
 
-fn place(number: u32) -> FieldLocation {
+fn location(number: u32) -> FieldLocation {
     match number {
         1..=3 => FieldLocation::Kept,
         4 => FieldLocation::Moved(6),
@@ -59,7 +59,7 @@ pub(crate) fn encode_activity(
     let mut from_event = 0;
     for field in Fields::of(scheduled) {
         let field = field?;
-        match place(field.number) {
+        match location(field.number) {
             FieldLocation::Kept => from_event += field.whole.len(),
             FieldLocation::Moved(_) => from_event += len_of(field.content().len()),
             FieldLocation::Dropped => {}
@@ -91,7 +91,7 @@ fn task_scheduled(event: &[u8]) -> Result<&[u8], MalformedEvent> {
 
 fn put_kept(out: &mut BytesMut, scheduled: &[u8]) {
     for field in Fields::of(scheduled).flatten() {
-        if matches!(place(field.number), FieldLocation::Kept) {
+        if matches!(location(field.number), FieldLocation::Kept) {
             out.put_slice(field.whole);
         }
     }
@@ -99,7 +99,7 @@ fn put_kept(out: &mut BytesMut, scheduled: &[u8]) {
 
 fn put_moved(out: &mut BytesMut, scheduled: &[u8]) {
     for field in Fields::of(scheduled).flatten() {
-        if let FieldLocation::Moved(number) = place(field.number) {
+        if let FieldLocation::Moved(number) = location(field.number) {
             put_bytes(out, number, field.content());
         }
     }

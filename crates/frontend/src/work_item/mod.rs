@@ -31,7 +31,7 @@ use longhaul_proto::raw::EncodedWorkItem;
 pub(crate) use activity::MalformedEvent;
 pub use encoding::RemoteEncoder;
 pub(crate) use encoding::encode;
-pub(crate) use probe::{answered_probe, encode_probe};
+pub(crate) use probe::{completed_probe, encode_probe};
 pub(crate) use turn::told;
 
 /// Field of the completion token in `WorkItem`.

@@ -44,8 +44,8 @@ pub(crate) fn encode_probe(hub: HubId, probe: Probe) -> EncodedItem {
     }
 }
 
-/// Returns the probe that a result answers, if it answers one.
-pub(crate) fn answered_probe(result: &ActivityResponse) -> Option<Probe> {
+/// Returns the probe that a result completes, if any.
+pub(crate) fn completed_probe(result: &ActivityResponse) -> Option<Probe> {
     if result.completion_token.is_empty() {
         Probe::parse(&result.instance_id)
     } else {
@@ -65,7 +65,7 @@ mod tests {
             panic!("not an activity");
         };
         let instance_id = request.orchestration_instance.expect("set").instance_id;
-        for (token, answered) in [
+        for (token, expected) in [
             (item.completion_token.as_str(), Some(probe)),
             ("", Some(probe)),
             ("a lease", None),
@@ -75,7 +75,7 @@ mod tests {
                 completion_token: token.to_owned(),
                 ..Default::default()
             };
-            assert_eq!(answered_probe(&result), answered, "{token}");
+            assert_eq!(completed_probe(&result), expected, "{token}");
         }
     }
 }

@@ -74,7 +74,9 @@ pub(crate) fn encode_turn(turn: &Turn, token: &str) -> EncodedWorkItem {
 pub(crate) fn told(turn: &Turn) -> Cow<'_, [Bytes]> {
     match turn.dialect {
         Dialect::Portable | Dialect::Framework => Cow::Borrowed(&turn.new),
-        Dialect::ClassicFramework => Cow::Owned(turn.new.iter().map(classic::answer).collect()),
+        Dialect::ClassicFramework => {
+            Cow::Owned(turn.new.iter().map(classic::result_as_event).collect())
+        }
     }
 }
 

@@ -424,7 +424,7 @@ impl Accounts for NodeAccounts {
             let old = self.named(&name)?;
             let (new, now) = (self.new_key(), self.gate.now());
             let newest = old.iter().max_by_key(|key| key.created);
-            let newest = newest.expect("keys are found, or the name is refused");
+            let newest = newest.expect("keys are found, or the name is rejected");
             // The new key lives as long as the old one was meant to.
             let lifetime = newest.expires.map(|it| it.saturating_sub(newest.created));
             let expires = lifetime.map(|lifetime| now + lifetime);

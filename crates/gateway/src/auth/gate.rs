@@ -234,13 +234,13 @@ impl Gate {
             return Ok(());
         }
         let (who, limit) = (caller.identity(), self.settings().calls_per_second);
-        let place = if hub.is_empty() {
+        let scope = if hub.is_empty() {
             String::new()
         } else {
             format!(" in task hub {hub}")
         };
         Err(format!(
-            "{who} is making more than {limit} calls per second{place}; wait a moment"
+            "{who} is making more than {limit} calls per second{scope}; wait a moment"
         ))
     }
 

@@ -119,13 +119,13 @@ where
         }
         if keda_calls::serves(request.uri().path()) && !keda_calls::has_message(&request) {
             let connection = self.clone();
-            let answer = async move {
+            let future = async move {
                 match keda_calls::with_headers(request).await {
                     Ok(request) => connection.call(request).await,
                     Err(status) => Ok(status.into_http()),
                 }
             };
-            return ResponseFuture::OfOthers(answer.boxed());
+            return ResponseFuture::OfOthers(future.boxed());
         }
         let connection = &self.0;
         let rule = match calls::rpc(request.uri().path()) {
@@ -149,7 +149,7 @@ where
         };
         let header = request.headers().get(header::AUTHORIZATION);
         match connection.known(header) {
-            Some(caller) => connection.answer(request, rule, caller),
+            Some(caller) => connection.respond(request, rule, caller),
             None => {
                 let connection = connection.clone();
                 ResponseFuture::OfOthers(
@@ -215,12 +215,12 @@ where
                 if let Some(worker) = self.worker(&request, &caller) {
                     gate.renewals().seen(worker, &caller, self.sender(&request));
                 }
-                self.answer(request, rule, caller).await
+                self.respond(request, rule, caller).await
             }
             Err(error) => {
                 if let SignInError::Invalid(reason) = &error {
                     self.note_rejected(&request, reason);
-                    if is_answer(request.uri().path()) {
+                    if is_completion(request.uri().path()) {
                         gate.rejections().record(self.sender(&request));
                     }
                     self.audited(&request, rule, None)
@@ -235,7 +235,7 @@ where
     }
 
     /// Serves a call of a known caller, if it has the right.
-    fn answer(
+    fn respond(
         &self,
         mut request: Request<Incoming>,
         rule: Rule,
@@ -258,7 +258,7 @@ where
             return ResponseFuture::ready(status.into_http());
         }
         if let Err(reason) = gate.admit(&caller, if rule.needs.is_in_hub() { hub } else { "" })
-            && !is_answer(path)
+            && !is_completion(path)
         {
             return ResponseFuture::ready(Status::resource_exhausted(reason).into_http());
         }
@@ -285,9 +285,9 @@ where
         }
         let audited = self.audited(&request, rule, Some(caller));
         request.extensions_mut().insert(audited.notes.clone());
-        let response = self.services.call(request);
-        let answer = async move {
-            let response = response.await?;
+        let call = self.services.call(request);
+        let future = async move {
+            let response = call.await?;
             audited.end(match Status::from_header_map(response.headers()) {
                 Some(status) if status.code() == Code::PermissionDenied => {
                     Outcome::Rejected(status.message().to_owned())
@@ -297,7 +297,7 @@ where
             });
             Ok(response)
         };
-        ResponseFuture::OfOthers(answer.boxed())
+        ResponseFuture::OfOthers(future.boxed())
     }
 
     /// Returns the task hub that a call names. The services reject a call that names several, or an invalid one.
@@ -406,7 +406,7 @@ fn rejection(path: &str, caller: &Caller, needs: Needs, hub: &str) -> Status {
 }
 
 /// Returns whether a call returns work, and must not be rejected for load.
-fn is_answer(path: &str) -> bool {
+fn is_completion(path: &str) -> bool {
     let method = path.rsplit('/').next().unwrap_or_default();
     ["Complete", "Abandon", "Release"]
         .iter()

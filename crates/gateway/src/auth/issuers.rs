@@ -29,7 +29,7 @@ const INTERVAL: Duration = Duration::from_secs(300);
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(30)];
 /// Time after which a failed fetch is repeated.
 const RETRY: Duration = Duration::from_secs(10);
-/// How long an issuer may take to answer.
+/// How long an issuer may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of its responses.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -249,7 +249,7 @@ impl Issuer {
 
     async fn fetch_now(&self) -> anyhow::Result<IssuerKeys> {
         let json = match &self.settings.keys {
-            Some(place) if !place.contains("://") => text_file::read_trimmed(place).await?.into(),
+            Some(path) if !path.contains("://") => text_file::read_trimmed(path).await?.into(),
             Some(url) => self.get(url, KEYS_TYPES).await?,
             None => {
                 self.get(&self.discover().await?.jwks_uri, KEYS_TYPES)

@@ -10,14 +10,14 @@ use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use longhaul_auth::Caller;
 use parking_lot::Mutex;
 
-/// Failed sign-ins per second of one address that are answered at once.
+/// Failed sign-ins per second of one address that get a response at once.
 const FAILURES_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("positive");
 
-/// Further ones are answered one after the other, with this much time between them. The address is never locked out, because
+/// Further ones get their responses one after the other, with this much time between them. The address is never locked out, because
 /// others may share it.
 const INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long the answer to a further failed sign-in is delayed: at least, and at most.
+/// How long the response to a further failed sign-in is delayed: at least, and at most.
 const DELAY: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(10);
 
 /// Maximum number of remembered addresses and callers. Beyond it, those that are within their limits are forgotten.
@@ -26,8 +26,8 @@ const REMEMBERED_MAX: usize = 10_000;
 /// The limits of this node.
 pub(super) struct Limits {
     failures: DefaultKeyedRateLimiter<IpAddr>,
-    /// When the last delayed answer to an address is due.
-    answers: Mutex<HashMap<IpAddr, Instant>>,
+    /// When the last delayed response to an address is due.
+    responses: Mutex<HashMap<IpAddr, Instant>>,
     /// By caller and task hub; `None` for no limit.
     calls: Option<DefaultKeyedRateLimiter<String>>,
 }
@@ -38,7 +38,7 @@ impl Limits {
         let calls = NonZeroU32::new(calls_per_second);
         Self {
             failures: RateLimiter::keyed(Quota::per_second(FAILURES_PER_SECOND)),
-            answers: Mutex::default(),
+            responses: Mutex::default(),
             calls: calls.map(|calls| RateLimiter::keyed(Quota::per_second(calls))),
         }
     }
@@ -50,7 +50,7 @@ impl Limits {
         }
     }
 
-    /// Records a failed sign-in. Returns how long its answer has to wait.
+    /// Records a failed sign-in. Returns how long its response has to wait.
     fn failed(&self, client: IpAddr) -> Option<Duration> {
         if self.failures.len() > REMEMBERED_MAX {
             self.failures.retain_recent();
@@ -59,13 +59,13 @@ impl Limits {
         is_over.then(|| self.delay(client, Instant::now()))
     }
 
-    /// Returns how long the next delayed answer to an address has to wait.
+    /// Returns how long the next delayed response to an address has to wait.
     fn delay(&self, client: IpAddr, now: Instant) -> Duration {
-        let mut answers = self.answers.lock();
-        if answers.len() > REMEMBERED_MAX {
-            answers.retain(|_, due| *due > now);
+        let mut responses = self.responses.lock();
+        if responses.len() > REMEMBERED_MAX {
+            responses.retain(|_, due| *due > now);
         }
-        let last = answers.entry(client).or_insert(now);
+        let last = responses.entry(client).or_insert(now);
         let due = (*last + INTERVAL).clamp(now + *DELAY.start(), now + *DELAY.end());
         *last = due;
         due - now
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn delayed_answers_follow_one_another() {
+    fn delayed_responses_follow_one_another() {
         let limits = Limits::new(0);
         let (one, other) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
         let now = Instant::now();

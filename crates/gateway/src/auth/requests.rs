@@ -36,7 +36,7 @@ pub(crate) struct Client {
     pub(crate) transport: Transport,
 }
 
-/// The place from which a call comes.
+/// The origin of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Origin {
     pub(super) address: IpAddr,

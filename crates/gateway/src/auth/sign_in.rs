@@ -314,7 +314,7 @@ impl Signing {
     }
 }
 
-/// Sends `fields` to the token endpoint, and returns its answer.
+/// Sends `fields` to the token endpoint, and returns its response.
 ///
 /// The secret goes into the form if the issuer allows that, and else into a header. Some issuers announce both ways, but
 /// accept only the one that the client was registered with, so a rejection of the client is tried the other way.

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A work stream must not end when its token expires, because its leases end with it: every activity that is longer than the
-//! life of a token would run again. A waiting call is answered, unless it waits for longer than `auth.expired_stream_max`.
+//! life of a token would run again. A waiting call gets its response, unless it waits for longer than `auth.expired_stream_max`.
 
 use std::collections::HashMap;
 use std::future::pending;

@@ -146,18 +146,18 @@ mod tests {
             Tokens::new(&[2; 32]).open::<Proof>(Purpose::Access, &token),
             None
         );
-        for place in 3..token.len() {
+        for index in 3..token.len() {
             let mut changed = token.clone();
-            let other = if &token[place..=place] == "A" {
+            let other = if &token[index..=index] == "A" {
                 "B"
             } else {
                 "A"
             };
-            changed.replace_range(place..=place, other);
+            changed.replace_range(index..=index, other);
             assert_eq!(
                 tokens.open::<Proof>(Purpose::Access, &changed),
                 None,
-                "{place}"
+                "{index}"
             );
         }
     }

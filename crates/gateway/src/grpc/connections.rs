@@ -131,7 +131,7 @@ pub struct Serving<F> {
     pub service: F,
     /// TLS with clients; `None` if it is off.
     pub(crate) tls: Option<ClientTls>,
-    /// Called when a client stops answering pings, and when it answers again.
+    /// Called when a client stops responding to pings, and when it responds again.
     pub on_responsiveness: OnResponsiveness,
 }
 

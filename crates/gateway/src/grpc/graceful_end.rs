@@ -106,7 +106,7 @@ where
             on_end: self.endings.on_end(&parts),
         });
         EndableFuture {
-            answer: self.service.call(request),
+            future: self.service.call(request),
             call,
         }
     }
@@ -139,7 +139,7 @@ impl Drop for LongCall {
 
 /// The future of a response. Resolves to a status if the call has to end first.
 pub struct EndableFuture<F> {
-    answer: F,
+    future: F,
     /// `None` for a short call.
     call: Option<LongCall>,
 }
@@ -151,15 +151,15 @@ where
     type Output = Result<Response<Body>, Infallible>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { answer, call } = self.get_mut();
+        let Self { future, call } = self.get_mut();
         let Some(open) = call else {
-            return Pin::new(answer).poll(cx);
+            return Pin::new(future).poll(cx);
         };
         if let Poll::Ready(status) = open.ending.as_mut().poll(cx) {
             open.ended(EndedBy::Server);
             return Poll::Ready(Ok(status.into_http()));
         }
-        Pin::new(answer).poll(cx).map_ok(|response| {
+        Pin::new(future).poll(cx).map_ok(|response| {
             let mut call = call.take().expect("there is only one response");
             if response.body().is_end_stream() {
                 call.ended(EndedBy::Server);
@@ -247,9 +247,9 @@ mod tests {
     use super::*;
 
     /// Never responds to `/Parked`, and responds to all other calls with the given body.
-    struct Answers(Option<Body>);
+    struct Responder(Option<Body>);
 
-    impl Service<Request<()>> for Answers {
+    impl Service<Request<()>> for Responder {
         type Response = Response<Body>;
         type Error = Infallible;
         type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -317,7 +317,7 @@ mod tests {
         path: &str,
     ) -> EndableFuture<BoxFuture<'static, Result<Response<Body>, Infallible>>> {
         let request = Request::builder().uri(path).header("taskhub", "orders");
-        EndLongCalls::new(Answers(body), when.clone())
+        EndLongCalls::new(Responder(body), when.clone())
             .call(request.body(()).expect("a valid request"))
     }
 
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn parked_call_is_answered_when_it_has_to_end() {
+    async fn parked_call_gets_a_response_when_it_has_to_end() {
         let when = CancellationToken::new();
         let mut parked = call(None, &when, "/Parked");
         poll_fn(|cx| {
@@ -345,7 +345,7 @@ mod tests {
         let Ok(response) = parked.await;
         // Clients retry only a response that consists of its status.
         assert!(response.body().is_end_stream());
-        let status = Status::from_header_map(response.headers()).expect("refused");
+        let status = Status::from_header_map(response.headers()).expect("rejected");
         assert_eq!(
             (status.code(), status.message()),
             (Code::NotFound, "orders")
@@ -417,7 +417,7 @@ mod tests {
         assert_eq!(content.to_bytes(), "all");
 
         let open = CancellationToken::new();
-        let Ok(response) = call(None, &open, "/Refused").await;
+        let Ok(response) = call(None, &open, "/Rejected").await;
         assert!(response.body().is_end_stream());
     }
 
@@ -441,7 +441,7 @@ mod tests {
         let Ok(response) = watched(complete(), &when, STREAMING_METHOD).await;
         ending_of(response.into_body()).await;
         assert_eq!(last_end(), [EndedBy::Server]);
-        let Ok(_rejected) = watched(None, &when, "/Refused").await;
+        let Ok(_rejected) = watched(None, &when, "/Rejected").await;
         assert_eq!(last_end(), [EndedBy::Server]);
         drop(watched(open(), &when, "/Brief").await);
         assert_eq!(last_end(), []);

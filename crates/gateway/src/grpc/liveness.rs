@@ -1,6 +1,6 @@
 //! Distinguishes busy clients from lost ones.
 //!
-//! While a program computes on its only thread, as in Node.js, it answers no HTTP/2 pings, but its machine still
+//! While a program computes on its only thread, as in Node.js, it responds to no HTTP/2 pings, but its machine still
 //! acknowledges TCP segments. Its connection must stay open, because otherwise other workers would repeat its work.
 //!
 //! ```text
@@ -36,15 +36,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// They are 0.2, 0.4, 0.8 … s apart, or more on slow links.
 const UNACKNOWLEDGED_MAX: u32 = 5;
 
-/// Called with the number of a connection when its client stops answering pings, and when it answers again.
+/// Called with the number of a connection when its client stops responding to pings, and when it responds again.
 pub type OnResponsiveness = Arc<dyn Fn(u64, Responsiveness) + Send + Sync>;
 
-/// Whether a client answers pings.
+/// Whether a client responds to pings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Responsiveness {
-    /// The client answers.
+    /// The client responds.
     Responsive,
-    /// The client has not answered for a while, because its program is busy or suspended.
+    /// The client has not responded for a while, because its program is busy or suspended.
     Unresponsive,
 }
 

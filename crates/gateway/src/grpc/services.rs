@@ -97,8 +97,8 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut TaskContext<'_>) -> Poll<Self::Output> {
         match self.get_mut() {
-            Self::OfService(answer) => Pin::new(answer).poll(cx),
-            Self::OfOthers(answer) => answer.as_mut().poll(cx),
+            Self::OfService(response) => Pin::new(response).poll(cx),
+            Self::OfOthers(response) => response.as_mut().poll(cx),
         }
     }
 }

@@ -128,7 +128,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn probes_answer_over_http2_prior_knowledge_and_http1() {
+async fn probes_respond_over_http2_prior_knowledge_and_http1() {
     let fixture = start().await;
     let mut http2 = fixture.http2().await;
     for (path, status) in [
@@ -140,7 +140,7 @@ async fn probes_answer_over_http2_prior_knowledge_and_http1() {
         let response = http2
             .send_request(fixture.request(Method::GET, path))
             .await
-            .expect("an answer");
+            .expect("a response");
         assert_eq!(
             (response.version(), response.status()),
             (Version::HTTP_2, status),
@@ -156,7 +156,7 @@ async fn probes_answer_over_http2_prior_knowledge_and_http1() {
     let response = http1
         .send_request(fixture.request(Method::GET, "/healthz"))
         .await
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(response.status(), StatusCode::OK);
     drop((http1, http2));
     fixture.server.stop(Duration::from_secs(60)).await;
@@ -169,7 +169,7 @@ async fn unknown_services_are_unimplemented() {
     let response = http2
         .send_request(fixture.request(Method::POST, "/Unknown/Call"))
         .await
-        .expect("an answer");
+        .expect("a response");
     assert_eq!(
         response.headers().get("grpc-status").expect("a status"),
         "12"
@@ -210,7 +210,7 @@ async fn stop_lets_calls_finish_and_takes_no_new_connections() {
     }
     assert!(!stopping.is_finished(), "a call is still open");
     fixture.release.send_replace(true);
-    let response = call.await.expect("no panic").expect("an answer");
+    let response = call.await.expect("no panic").expect("a response");
     assert_eq!(
         response
             .into_body()
@@ -250,7 +250,7 @@ async fn connections_that_have_arrived_when_the_port_closes_get_their_first_call
         .write_all(b"GET /healthz HTTP/1.0\r\n\r\n")
         .expect("sent");
     fixture.server.stop(Duration::from_secs(60)).await;
-    let mut answer = String::new();
-    waiting.read_to_string(&mut answer).expect("not reset");
-    assert!(answer.starts_with("HTTP/1.0 200"), "{answer}");
+    let mut response = String::new();
+    waiting.read_to_string(&mut response).expect("not reset");
+    assert!(response.starts_with("HTTP/1.0 200"), "{response}");
 }

@@ -78,7 +78,7 @@ fn is_behind(shared: &Shared, safe: Millis) -> bool {
     shared.began.elapsed() > late && shared.now().since(safe) > late
 }
 
-/// Returns the findings about a bucket that answers, but cannot restore the present.
+/// Returns the findings about a bucket that responds, but cannot restore the present.
 fn damage(shared: &Shared) -> Vec<Finding> {
     let (url, mut found) = (Phrase::name(&shared.url), Vec::new());
     if let Some(diverged) = shared.diverged.get() {
@@ -109,7 +109,7 @@ fn damage(shared: &Shared) -> Vec<Finding> {
     found
 }
 
-/// Returns the finding about the nodes whose uploads the checker on this node cannot read. Either side may have the wrong place.
+/// Returns the finding about the nodes whose uploads the checker on this node cannot read. Either side may have the wrong location.
 fn unreadable_uploads(shared: &Shared) -> Option<Finding> {
     let (checking, age_max) = (
         shared.checking.lock(),

@@ -27,7 +27,7 @@ fn open(dir: &TempDir) -> Result<DataDir, OpenError> {
 
 /// Checks that opening fails, with a message that contains every part.
 fn check_rejected(dir: &TempDir, parts: &[&str]) {
-    let error = open(dir).expect_err("must be refused").to_string();
+    let error = open(dir).expect_err("must be rejected").to_string();
     for part in parts {
         assert!(error.contains(part), "{part:?} in {error:?}");
     }

@@ -77,7 +77,7 @@ impl Labels {
     }
 
     /// Returns the name under which an orchestration is counted, or `None` if it is counted with the others. A name keeps its
-    /// place until its task hub is deleted or the node stops.
+    /// slot until its task hub is deleted or the node stops.
     pub fn name(&mut self, hub: HubId, name: Option<Arc<str>>) -> Option<Arc<str>> {
         let key = (hub, name.filter(|name| &**name != OTHERS)?);
         if self.names.len() < self.names_max {
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_beyond_the_limit_get_the_places_of_a_deleted_hub() {
+    fn names_beyond_the_limit_get_the_slots_of_a_deleted_hub() {
         let hub = |id| {
             (
                 HubId(id),
@@ -108,10 +108,10 @@ mod tests {
         };
         let shared = MetricLabels::new(Box::new(move || vec![hub(1), hub(2)]), 2);
         let mut labels = shared.lock();
-        let mut has_place = |hub, name: &str| labels.name(HubId(hub), Some(name.into())).is_some();
-        assert!(!has_place(1, OTHERS));
-        assert!(has_place(1, "A") && has_place(2, "A") && has_place(1, "A"));
-        assert!(!has_place(2, "B"));
+        let mut has_slot = |hub, name: &str| labels.name(HubId(hub), Some(name.into())).is_some();
+        assert!(!has_slot(1, OTHERS));
+        assert!(has_slot(1, "A") && has_slot(2, "A") && has_slot(1, "A"));
+        assert!(!has_slot(2, "B"));
         labels.follow(vec![hub(2)]);
         assert!(labels.name(HubId(2), Some("B".into())).is_some());
     }

@@ -45,12 +45,12 @@ impl QueueGauges {
             hub_metrics::record(hub_name.as_str(), || {
                 for name in names.iter() {
                     let definition = queues.get(name).map(|it| &it.definition);
-                    let figures = Vec::from_iter(
+                    let stats = Vec::from_iter(
                         led.iter()
                             .filter_map(|it| it.queues.get(&(hub, name.clone()))),
                     );
                     let labels = [("hub", hub_name.to_string()), ("queue", name.to_string())];
-                    set_figures(&labels, &figures);
+                    set_stats(&labels, &stats);
                     set_limits(&labels, definition);
                     let is_paused =
                         definition.is_some_and(|it| it.pause.is_some() || queues.pause().is_some());
@@ -77,10 +77,9 @@ fn limiter_of(led: &[PartitionQueueStats], hub: HubId) -> Option<&LimiterStats> 
 
 type Labels = [(&'static str, String); 2];
 
-fn set_figures(labels: &Labels, figures: &[&TaskQueueStats]) {
-    let sum = |number: fn(&TaskQueueStats) -> u64| {
-        figures.iter().map(|it| number(it)).sum::<u64>() as f64
-    };
+fn set_stats(labels: &Labels, stats: &[&TaskQueueStats]) {
+    let sum =
+        |number: fn(&TaskQueueStats) -> u64| stats.iter().map(|it| number(it)).sum::<u64>() as f64;
     gauge!(WAITING, labels).set(sum(|it| it.waiting));
     gauge!(RUNNING, labels).set(sum(|it| it.running));
     gauge!(INSTANCES, labels).set(sum(|it| it.instances));

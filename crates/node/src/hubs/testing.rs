@@ -39,14 +39,14 @@ impl Decided {
     }
 
     /// Undoes [`Decided::fall_silent`].
-    pub fn answer_again(&self) {
+    pub fn respond_again(&self) {
         *self.silent.lock() = false;
     }
 }
 
 impl Decisions for Decided {
     fn decide(&self, command: Command) -> BoxFuture<'static, Result<Reply, String>> {
-        let answer = if *self.silent.lock() {
+        let response = if *self.silent.lock() {
             Err("there is no leader".to_owned())
         } else {
             let mut reply = Reply::Done;
@@ -54,7 +54,7 @@ impl Decisions for Decided {
                 .send_modify(|catalog| reply = Arc::make_mut(catalog).apply(command));
             Ok(reply)
         };
-        std::future::ready(answer).boxed()
+        std::future::ready(response).boxed()
     }
 
     fn catalog(&self) -> watch::Receiver<Arc<Catalog>> {

@@ -74,7 +74,7 @@ async fn configured_hubs_are_created_once_there_is_a_majority() {
     assert_eq!(hubs.create_configured(&names, Duration::ZERO).await, Ok(()));
     assert!(hubs.first_use(&name("b")).await.is_err());
 
-    decided.answer_again();
+    decided.respond_again();
     assert!(matches!(hubs.first_use(&name("B")).await, Ok(Some(_))));
     assert_eq!(hubs.first_use(&name("c")).await, Ok(None));
     assert!(hubs.lacks_configured());

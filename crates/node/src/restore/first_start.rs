@@ -4,7 +4,7 @@
 //! clusters may run, because each would run the same orchestrations. The node with the first name serves. The others delete their
 //! copy, and join it.
 //!
-//! A node answers no calls of other nodes until it has decided. So a node that answers "no cluster" has restored nothing.
+//! A node responds to no calls of other nodes until it has decided. So a node that responds with "no cluster" has restored nothing.
 
 use anyhow::bail;
 use longhaul_config::Config;
@@ -77,16 +77,16 @@ enum FirstStart<'a> {
     Join(&'a str),
     /// This node belongs to a cluster with other data.
     Reject(&'a str, [u8; 16]),
-    /// This node comes first, and has not answered for this reason.
+    /// This node comes first, and has not responded for this reason.
     Wait(&'a str, &'a str),
 }
 
 fn decide(
     ours: [u8; 16],
     precedes_me: impl Fn(&str) -> bool,
-    answers: &[PeerStatus],
+    statuses: &[PeerStatus],
 ) -> FirstStart<'_> {
-    let mut members = answers
+    let mut members = statuses
         .iter()
         .filter_map(|it| Some((&*it.name, *it.cluster.as_ref().ok()?.as_ref()?)));
     let has_other_data =
@@ -97,7 +97,7 @@ fn decide(
     if let Some((node, _)) = members.next() {
         return FirstStart::Join(node);
     }
-    let mut earlier = answers.iter().filter(|it| precedes_me(&it.name));
+    let mut earlier = statuses.iter().filter(|it| precedes_me(&it.name));
     let silent =
         earlier.find_map(|it| Some(FirstStart::Wait(&it.name, it.cluster.as_ref().err()?)));
     silent.unwrap_or(FirstStart::Serve)
@@ -133,12 +133,12 @@ mod tests {
                 FirstStart::Reject("n3", other),
             ),
         ] {
-            let answers = [("n1", n1), ("n3", n3)].map(|(name, cluster)| PeerStatus {
+            let statuses = [("n1", n1), ("n3", n3)].map(|(name, cluster)| PeerStatus {
                 name: name.into(),
                 cluster,
             });
             assert_eq!(
-                decide(restored(1, 7), |name| name < "n2", &answers),
+                decide(restored(1, 7), |name| name < "n2", &statuses),
                 expected
             );
         }

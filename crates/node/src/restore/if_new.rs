@@ -8,7 +8,7 @@ use longhaul_config::Config;
 use crate::data_dir;
 use crate::other_peers::{INTERVAL, OtherPeers, PeerStatus};
 
-/// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have answered.
+/// Returns why this node must not restore a backup, or `None` if it must. Waits until all other first nodes have responded.
 ///
 /// # Errors
 /// The certificates cannot be used.
@@ -55,15 +55,15 @@ enum RestoreDecision<'a> {
     Restore,
     /// This node belongs to a cluster.
     Join(&'a str),
-    /// This node has not answered for this reason.
+    /// This node has not responded for this reason.
     Wait(&'a str, &'a str),
 }
 
-fn decide(answers: &[PeerStatus]) -> RestoreDecision<'_> {
-    if let Some(member) = answers.iter().find(|it| matches!(it.cluster, Ok(Some(_)))) {
+fn decide(statuses: &[PeerStatus]) -> RestoreDecision<'_> {
+    if let Some(member) = statuses.iter().find(|it| matches!(it.cluster, Ok(Some(_)))) {
         return RestoreDecision::Join(&member.name);
     }
-    let silent = answers
+    let silent = statuses
         .iter()
         .find_map(|it| Some(RestoreDecision::Wait(&it.name, it.cluster.as_ref().err()?)));
     silent.unwrap_or(RestoreDecision::Restore)
@@ -99,11 +99,11 @@ mod tests {
             (&member, &empty, RestoreDecision::Join("n2")),
             (&silent, &member, RestoreDecision::Join("n3")),
         ] {
-            let answers = [("n2", n2), ("n3", n3)].map(|(name, cluster)| PeerStatus {
+            let statuses = [("n2", n2), ("n3", n3)].map(|(name, cluster)| PeerStatus {
                 name: name.into(),
                 cluster: cluster.clone(),
             });
-            assert_eq!(decide(&answers), expected);
+            assert_eq!(decide(&statuses), expected);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::data_dir::{self, STANDBY};
 const STATUS: &str = "status.json";
 const REQUEST: &str = "request.json";
 /// Beside the standby's directory, which a promotion removes.
-const ANSWER: &str = "promotion.json";
+const RESPONSE: &str = "promotion.json";
 
 /// How often both sides look for the other's file.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -129,13 +129,13 @@ impl Control {
         write(self.dir.join(REQUEST), &Request { number, is_forced })?;
         let mut idle = Duration::ZERO;
         loop {
-            if let Some(outcome) = self.answer_to(number) {
+            if let Some(outcome) = self.response_to(number) {
                 return outcome.map_err(|rejection| anyhow!(rejection));
             }
             if let Ok(request) = fs::File::options().write(true).open(self.dir.join(REQUEST)) {
                 request.set_modified(SystemTime::now())?;
             }
-            // The standby releases the directory just before it answers. Trying the lock then could keep the node from starting.
+            // The standby releases the directory just before it responds. Trying the lock then could keep the node from starting.
             let is_running = !super::is_promoted(&self.data) && data_dir::is_in_use(&self.data);
             idle = if is_running {
                 Duration::ZERO
@@ -151,8 +151,8 @@ impl Control {
     }
 
     /// Returns the outcome for the request with this number, if there is one yet.
-    fn answer_to(&self, number: u64) -> Option<Result<Promotion, String>> {
-        let (rejected, outcome) = read::<PromotionResponse>(&self.data.join(ANSWER))?;
+    fn response_to(&self, number: u64) -> Option<Result<Promotion, String>> {
+        let (rejected, outcome) = read::<PromotionResponse>(&self.data.join(RESPONSE))?;
         rejected.is_none_or(|it| it == number).then_some(outcome)
     }
 
@@ -162,7 +162,7 @@ impl Control {
         let old = [
             self.dir.join(STATUS),
             self.dir.join(REQUEST),
-            self.data.join(ANSWER),
+            self.data.join(RESPONSE),
         ];
         old.iter().try_for_each(|it| data_dir::remove(it))
     }
@@ -189,15 +189,15 @@ impl Control {
 
     /// Rejects a request.
     pub(super) fn reject(&self, request: &Request, reason: String) -> Result<(), FileError> {
-        let answer: PromotionResponse = (Some(request.number), Err(reason));
-        write(self.data.join(ANSWER), &answer)
+        let response: PromotionResponse = (Some(request.number), Err(reason));
+        write(self.data.join(RESPONSE), &response)
     }
 
-    /// Answers all requests with the outcome of the promotion. After a success, removes what is left of the standby.
+    /// Responds to all requests with the outcome of the promotion. After a success, removes what is left of the standby.
     pub(super) fn end(&self, outcome: Result<Promotion, String>) -> Result<(), FileError> {
-        let answer: PromotionResponse = (None, outcome);
-        write(self.data.join(ANSWER), &answer)?;
-        match answer.1 {
+        let response: PromotionResponse = (None, outcome);
+        write(self.data.join(RESPONSE), &response)?;
+        match response.1 {
             Ok(_) => data_dir::remove(&self.dir),
             Err(_) => Ok(()),
         }
@@ -243,12 +243,12 @@ mod tests {
     }
 
     #[test]
-    fn a_rejection_answers_one_request_and_the_end_of_a_promotion_all() {
+    fn a_rejection_responds_to_one_request_and_the_end_of_a_promotion_to_all() {
         let (_data, control) = begun();
-        let answers = || [7, 8].map(|number| control.answer_to(number));
-        assert_eq!(answers(), [None, None]);
+        let responses = || [7, 8].map(|number| control.response_to(number));
+        assert_eq!(responses(), [None, None]);
         control.reject(&FORCED, "not sealed".to_owned()).unwrap();
-        assert_eq!(answers(), [Some(Err("not sealed".to_owned())), None]);
+        assert_eq!(responses(), [Some(Err("not sealed".to_owned())), None]);
 
         let promotion = Promotion {
             cluster_id: "c0ffee".to_owned(),
@@ -259,7 +259,7 @@ mod tests {
         };
         for (outcome, keeps_rows) in [(Err("disk full".to_owned()), true), (Ok(promotion), false)] {
             control.end(outcome.clone()).unwrap();
-            assert_eq!(answers(), [Some(outcome.clone()), Some(outcome)]);
+            assert_eq!(responses(), [Some(outcome.clone()), Some(outcome)]);
             assert_eq!(control.dir.exists(), keeps_rows);
         }
     }
@@ -271,7 +271,7 @@ mod tests {
         write(control.dir.join(REQUEST), &FORCED).unwrap();
         control.end(Err("disk full".to_owned())).unwrap();
         control.begin().unwrap();
-        assert_eq!(control.answer_to(FORCED.number), None);
+        assert_eq!(control.response_to(FORCED.number), None);
         assert_eq!(fs::read_dir(&control.dir).unwrap().count(), 0);
     }
 }

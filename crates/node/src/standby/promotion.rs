@@ -17,7 +17,7 @@ use crate::data_dir::hex;
 use crate::machine::Machine;
 use crate::restore::Contents;
 
-/// How long a forced promotion waits for the bucket's first answer. It may be gone with the old site.
+/// How long a forced promotion waits for the bucket's first response. It may be gone with the old site.
 const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the old cluster may take to seal itself, if it was unsealed during the promotion.

@@ -135,11 +135,11 @@ async fn attempt(
         }));
     }
     let current = shared.known.lock().meet(&them, &shared.closing)?;
-    let fate = OwnLink {
+    let observer = OwnLink {
         slot: slot.clone(),
         opened: Instant::now(),
     };
-    let receiver = frames::incoming(messages, current, meters, fate);
+    let receiver = frames::incoming(messages, current, meters, observer);
     Ok(Link {
         peer: to,
         incarnation: them.incarnation,
@@ -191,7 +191,7 @@ async fn call(
     let mut client = PeerClient::new(channel)
         .max_decoding_message_size(limit)
         .max_encoding_message_size(limit);
-    let answered = match class {
+    let response = match class {
         Class::Raft => client.raft(outgoing).await,
         Class::Bulk => client.bulk(outgoing).await,
         Class::Control => client.control(outgoing).await,
@@ -199,7 +199,7 @@ async fn call(
         Class::Admin => client.admin(outgoing).await,
         Class::Relay => client.relay(outgoing).await,
     };
-    answered.map(tonic::Response::into_inner)
+    response.map(tonic::Response::into_inner)
 }
 
 impl Shared {

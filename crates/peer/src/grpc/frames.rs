@@ -47,7 +47,7 @@ struct Receiving {
     /// Cancelled when this node ends the link.
     ended: CancellationToken,
     received: Traffic,
-    fate: Box<dyn LinkObserver>,
+    observer: Box<dyn LinkObserver>,
     /// Whether a frame has arrived.
     used: bool,
     over: bool,
@@ -59,13 +59,13 @@ pub(super) fn incoming(
     messages: Streaming<proto::Frame>,
     ended: CancellationToken,
     meters: &ClassMeters,
-    fate: impl LinkObserver,
+    observer: impl LinkObserver,
 ) -> LinkReceiver {
     let receiving = Receiving {
         messages,
         ended,
         received: meters.received.clone(),
-        fate: Box::new(fate),
+        observer: Box::new(observer),
         used: false,
         over: false,
         _counted: meters.count(),
@@ -90,14 +90,14 @@ impl Receiving {
         match &next {
             Ok(Some(frame)) => {
                 if !std::mem::replace(&mut self.used, true) {
-                    self.fate.worked();
+                    self.observer.worked();
                 }
                 self.received.note(frame.len());
             }
             Ok(None) | Err(_) => {
                 self.over = true;
                 if next.is_err() || !self.used {
-                    self.fate.broke();
+                    self.observer.broke();
                 }
             }
         }

@@ -52,7 +52,7 @@ pub(super) struct PortServices {
 }
 
 impl PortServices {
-    async fn answer(
+    async fn respond(
         self,
         caller: Caller,
         mut request: http::Request<Incoming>,
@@ -149,7 +149,7 @@ async fn connection(services: PortServices, socket: Socket, warnings: RecentWarn
     };
     let served = builder(&services.config).serve_connection(
         TokioIo::new(io),
-        service_fn(move |request| services.clone().answer(caller.clone(), request)),
+        service_fn(move |request| services.clone().respond(caller.clone(), request)),
     );
     if let Err(error) = served.await {
         tracing::debug!(%peer, %error, "a node's connection ended with an error");

@@ -47,8 +47,8 @@ impl PeerService {
 
         let acceptor = self.0.acceptors.lock().get(&class).cloned();
         let acceptor = acceptor.ok_or_else(|| unaccepted(class))?;
-        let place = acceptor.reserve_owned().await;
-        let place = place.map_err(|_| unaccepted(class))?;
+        let slot = acceptor.reserve_owned().await;
+        let slot = slot.map_err(|_| unaccepted(class))?;
 
         let current = self.0.known.lock().meet(&them, &self.0.closing);
         let current =
@@ -58,7 +58,7 @@ impl PeerService {
         let hello = hello(&self.0.identity, them.node);
         let outgoing = frames::outgoing(hello, waiting, current.clone(), meters.sent.clone());
         let receiver = frames::incoming(messages, current, meters, ());
-        place.send(Link {
+        slot.send(Link {
             peer: them.node,
             incarnation: them.incarnation,
             version: common_version(&self.0.identity, &them),

@@ -252,7 +252,7 @@ async fn keeps_the_contract(first: &dyn Links, second: &dyn Links) {
         }
         drop(link.sender);
     };
-    let answering = async {
+    let responding = async {
         for n in 0..100 {
             assert_eq!(end.receiver.next().await, Ok(Some(frame(n))));
             end.sender.send(frame(1_000 + n)).await.expect("up");
@@ -266,7 +266,7 @@ async fn keeps_the_contract(first: &dyn Links, second: &dyn Links) {
         }
         assert_eq!(link.receiver.next().await, Ok(None));
     };
-    tokio::join!(sending, answering, receiving);
+    tokio::join!(sending, responding, receiving);
 
     // A later call of `accept` replaces an earlier one. Each class has its own links.
     let mut later = second.accept(Class::Raft);
@@ -429,7 +429,7 @@ async fn of_two_processes_with_one_id_the_first_is_accepted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restarted_node_takes_the_place_of_its_predecessor() {
+async fn a_restarted_node_replaces_its_predecessor() {
     let world = World::new();
     let (first, second) = (world.start(identity(1)), world.start(identity(2)));
     let mut incoming = second.accept(Class::Raft);
@@ -539,7 +539,7 @@ async fn a_silent_peer_is_disconnected() {
     silent.io.write_all(preface).await.expect("taken");
     let mut rest = Vec::new();
     let ended = time::timeout(Duration::from_secs(60), silent.io.read_to_end(&mut rest)).await;
-    drop(ended.expect("its keepalive is not answered"));
+    drop(ended.expect("its keepalive gets no response"));
 
     // Opening a link to a node that accepts the connection but never responds times out.
     world.book.set(NodeId(3), Some("mute".to_owned()));

@@ -5,7 +5,7 @@
 //!
 //!   mod.rs      opens a link directly, or through a relay that a search has found
 //!   routes.rs   records how each node is reached, and decides which node a search asks next
-//!   serve.rs    answers searches, passes frames on as a relay, and accepts relayed links
+//!   serve.rs    responds to searches, passes frames on as a relay, and accepts relayed links
 //!   tunnel.rs   the two ends of a relayed link, which move to a direct path without losing a frame
 //! ```
 //!

@@ -76,7 +76,7 @@ impl Shared {
     async fn arrive(&self, leg: Link, asked: proto::RelayedLink) -> Result<(), Broken> {
         let class = Class::ALL.into_iter().find(|it| it.name() == asked.class);
         let acceptor = class.and_then(|class| self.acceptors.lock().get(&class).cloned());
-        let Some(place) = acceptor.and_then(|it| it.try_reserve_owned().ok()) else {
+        let Some(slot) = acceptor.and_then(|it| it.try_reserve_owned().ok()) else {
             return reject(&leg.sender, "it does not accept links of this class now").await;
         };
         let peer = NodeId(asked.node);
@@ -105,7 +105,7 @@ impl Shared {
             drop(hand_over.send(path.sender));
             Some(path.receiver)
         });
-        place.send(Link {
+        slot.send(Link {
             peer,
             incarnation: asked.incarnation,
             version,

@@ -85,8 +85,8 @@ impl Mesh {
         (Self::start(count, |id| hub.of(id)).await, hub)
     }
 
-    /// Opens a link from node one to node two, and returns both ends; `None` if it does not open within `patience`.
-    async fn link(&self, patience: Duration) -> Option<(Link, Link)> {
+    /// Opens a link from node one to node two, and returns both ends; `None` if it does not open within `timeout`.
+    async fn link(&self, timeout: Duration) -> Option<(Link, Link)> {
         let mut incoming = self.nodes[&TWO].accept(Class::Forward);
         let opening = async {
             loop {
@@ -95,7 +95,7 @@ impl Mesh {
                 }
             }
         };
-        let here = time::timeout(patience, opening).await.ok()?;
+        let here = time::timeout(timeout, opening).await.ok()?;
         Some((here, incoming.recv().await.expect("the other end")))
     }
 

@@ -21,10 +21,10 @@ use super::{
 };
 use crate::link::{Class, Link, LinkReceiver, LinkSender, Links};
 
-/// Limit for the size of all unanswered requests to one node, in bytes. Further requests wait.
+/// Limit for the size of all pending requests to one node, in bytes. Further requests wait.
 pub(super) const WINDOW_BYTES: usize = 64 << 20;
 
-/// A link is busy if it has more unanswered requests than this.
+/// A link is busy if it has more pending requests than this.
 const QUIET_REQUESTS_MAX: usize = 4;
 
 /// The connection with one node. It uses one link after another.
@@ -179,7 +179,7 @@ type CallResult = Result<Bytes, RpcError>;
 /// A request without a response.
 struct Question {
     reply: oneshot::Sender<CallResult>,
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 }
 
 /// A caller that waits for a response. When it is dropped, its request is cancelled.
@@ -214,38 +214,35 @@ impl Session {
         // A request that is larger than the window waits until no other request is open.
         let weight = message::weight(request.len()).min(WINDOW_BYTES);
         let weight = u32::try_from(weight).unwrap_or(u32::MAX);
-        let place = self.window.clone().acquire_many_owned(weight);
-        // Without the limits of tokio's cooperative scheduling, a request cannot lose its place to a later one.
-        let place = coop::unconstrained(place).await;
-        let place = place.map_err(|_| RpcError::NotSent(self.reason()))?;
-        let (waiting, answer) = self.begin(request, place)?;
-        let answer = answer.await;
+        let slot = self.window.clone().acquire_many_owned(weight);
+        // Without the limits of tokio's cooperative scheduling, a request cannot lose its position to a later one.
+        let slot = coop::unconstrained(slot).await;
+        let slot = slot.map_err(|_| RpcError::NotSent(self.reason()))?;
+        let (waiting, response) = self.begin(request, slot)?;
+        let response = response.await;
         drop(waiting);
-        answer.unwrap_or_else(|_| Err(RpcError::Unknown(self.reason())))
+        response.unwrap_or_else(|_| Err(RpcError::Unknown(self.reason())))
     }
 
     fn begin(
         &self,
         request: Bytes,
-        place: OwnedSemaphorePermit,
+        slot: OwnedSemaphorePermit,
     ) -> Result<(Waiting<'_>, oneshot::Receiver<CallResult>), RpcError> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let mut talk = self.talk.lock();
         if let Some(reason) = &talk.over {
             return Err(RpcError::NotSent(reason.clone()));
         }
         talk.last += 1;
         let number = talk.last;
-        let question = Question {
-            reply,
-            _place: place,
-        };
+        let question = Question { reply, _slot: slot };
         talk.open.insert(number, question);
         talk.unsent.insert(number, request);
         drop(talk);
         self.more.notify_one();
         let session = self;
-        Ok((Waiting { session, number }, answer))
+        Ok((Waiting { session, number }, response))
     }
 
     fn take_back(&self, number: u64) {
@@ -321,9 +318,9 @@ impl Session {
             };
             for content in messages {
                 match content {
-                    Content::Answer(answer) => self.answered(answer.number, Ok(answer.body)),
+                    Content::Answer(response) => self.complete(response.number, Ok(response.body)),
                     Content::Unanswered(proto::Unanswered { number, reason }) => {
-                        self.answered(number, Err(RpcError::Unknown(reason)));
+                        self.complete(number, Err(RpcError::Unknown(reason)));
                     }
                     Content::Notice(notice) => told(notice),
                     Content::Request(_) | Content::Cancelled(_) => {
@@ -334,11 +331,11 @@ impl Session {
         }
     }
 
-    fn answered(&self, number: u64, answer: Result<Bytes, RpcError>) {
+    fn complete(&self, number: u64, response: Result<Bytes, RpcError>) {
         let question = self.talk.lock().open.remove(&number);
         if let Some(question) = question {
             // The caller may have stopped waiting.
-            drop(question.reply.send(answer));
+            drop(question.reply.send(response));
         }
     }
 

@@ -38,8 +38,8 @@ pub(super) fn frame(mut next: impl FnMut() -> Option<Content>) -> Option<Bytes> 
 fn body_of(content: &Content) -> usize {
     match content {
         Content::Request(request) => request.body.len(),
-        Content::Answer(answer) => answer.body.len(),
-        Content::Unanswered(unanswered) => unanswered.reason.len(),
+        Content::Answer(response) => response.body.len(),
+        Content::Unanswered(failure) => failure.reason.len(),
         Content::Notice(notice) => notice.len(),
         Content::Cancelled(_) => 0,
     }

@@ -132,7 +132,7 @@ struct Running {
     events: Arc<dyn ConnectionEvents>,
     runtime: Handle,
     kept: Mutex<BTreeMap<NodeId, PeerEntry>>,
-    _answering: JoinSet<()>,
+    _serving: JoinSet<()>,
 }
 
 /// A node with which a link is kept.
@@ -146,15 +146,15 @@ impl RpcEndpoint {
     #[must_use]
     pub fn start(setup: RpcSetup) -> Self {
         let incoming = setup.links.accept(setup.class);
-        let mut answering = JoinSet::new();
-        answering.spawn(server::accept(incoming, setup.answers));
+        let mut serving = JoinSet::new();
+        serving.spawn(server::accept(incoming, setup.answers));
         Self(Arc::new(Running {
             links: setup.links,
             class: setup.class,
             events: setup.events,
             runtime: Handle::current(),
             kept: Mutex::default(),
-            _answering: answering,
+            _serving: serving,
         }))
     }
 
@@ -210,7 +210,7 @@ impl RpcEndpoint {
         contacts.collect()
     }
 
-    /// Returns the nodes that have requests to answer.
+    /// Returns the nodes to which requests are pending.
     #[must_use]
     pub fn awaited(&self) -> BTreeSet<NodeId> {
         let kept = self.0.kept.lock();

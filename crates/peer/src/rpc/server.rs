@@ -38,7 +38,7 @@ const SENDING_BYTES_MAX: usize = 8 << 20;
 const NOTICES_BYTES_MAX: usize = 32 << 20;
 
 /// Handles the requests of each node on its newest link, until a later call of `Links::accept` replaces this one.
-pub(super) async fn accept(mut links: Incoming, answers: Arc<dyn RpcHandler>) {
+pub(super) async fn accept(mut links: Incoming, handler: Arc<dyn RpcHandler>) {
     let mut newest: BTreeMap<NodeId, task::AbortHandle> = BTreeMap::new();
     let mut serving = JoinSet::new();
     let mut last = 0;
@@ -49,7 +49,7 @@ pub(super) async fn accept(mut links: Incoming, answers: Arc<dyn RpcHandler>) {
                 last += 1;
                 let node = link.peer;
                 let id = RpcCallerId { node, link: last };
-                let served = serving.spawn(serve(link, id, answers.clone()));
+                let served = serving.spawn(serve(link, id, handler.clone()));
                 if let Some(older) = newest.insert(node, served) {
                     older.abort();
                 }
@@ -71,7 +71,7 @@ pub(super) struct Outgoing {
 struct Queue {
     contents: VecDeque<Content>,
     /// Size of the waiting responses, in bytes.
-    answers: usize,
+    responses: usize,
     /// Size of the waiting notices, in bytes.
     notices: usize,
     /// Whether the link is lost, so that nothing more is sent.
@@ -90,24 +90,24 @@ impl Outgoing {
         self.more.notify_one();
     }
 
-    fn answer(&self, number: u64, answer: Result<Bytes, String>) {
-        let answer = answer.and_then(|body| match body.len() {
+    fn respond(&self, number: u64, response: Result<Bytes, String>) {
+        let response = response.and_then(|body| match body.len() {
             0..=BODY_BYTES_MAX => Ok(body),
             long => Err(format!(
                 "the response has {long} bytes, the limit is {BODY_BYTES_MAX}"
             )),
         });
-        let content = match answer {
+        let content = match response {
             Ok(body) => Content::Answer(proto::Answer { number, body }),
             Err(reason) => Content::Unanswered(proto::Unanswered { number, reason }),
         };
         let mut queue = self.queue.lock();
-        queue.answers += answer_weight(&content);
+        queue.responses += response_weight(&content);
         queue.contents.push_back(content);
     }
 
     fn fills_frame(&self) -> bool {
-        self.queue.lock().answers >= FRAME_BYTES
+        self.queue.lock().responses >= FRAME_BYTES
     }
 
     fn next_frame(&self) -> Option<Bytes> {
@@ -127,15 +127,15 @@ impl Queue {
         let content = self.contents.pop_front()?;
         match &content {
             Content::Notice(notice) => self.notices -= message::weight(notice.len()),
-            _ => self.answers -= answer_weight(&content),
+            _ => self.responses -= response_weight(&content),
         }
         Some(content)
     }
 }
 
-fn answer_weight(content: &Content) -> usize {
+fn response_weight(content: &Content) -> usize {
     match content {
-        Content::Answer(answer) => message::weight(answer.body.len()),
+        Content::Answer(response) => message::weight(response.body.len()),
         _ => message::weight(0),
     }
 }
@@ -151,7 +151,7 @@ struct Serving {
     /// Size of the open requests, in bytes.
     weight: usize,
     caller: RpcCaller,
-    answers: Arc<dyn RpcHandler>,
+    handler: Arc<dyn RpcHandler>,
     _lost: Lost,
 }
 
@@ -159,20 +159,20 @@ struct Serving {
 struct Lost {
     id: RpcCallerId,
     outgoing: Arc<Outgoing>,
-    answers: Arc<dyn RpcHandler>,
+    handler: Arc<dyn RpcHandler>,
 }
 
 impl Drop for Lost {
     fn drop(&mut self) {
         self.outgoing.over();
-        self.answers.caller_lost(self.id);
+        self.handler.caller_lost(self.id);
     }
 }
 
 fn serve(
     link: Link,
     id: RpcCallerId,
-    answers: Arc<dyn RpcHandler>,
+    handler: Arc<dyn RpcHandler>,
 ) -> impl Future<Output = ()> + Send + 'static {
     let outgoing: Arc<Outgoing> = Arc::default();
     // Created before the first poll, so that the loss of a link is reported even if it was never served.
@@ -184,11 +184,11 @@ fn serve(
             id,
             outgoing: outgoing.clone(),
         },
-        answers: answers.clone(),
+        handler: handler.clone(),
         _lost: Lost {
             id,
             outgoing,
-            answers,
+            handler,
         },
     };
     async move {
@@ -207,9 +207,9 @@ impl Serving {
         } = link;
         let outgoing = self.caller.outgoing.clone();
         loop {
-            let (waiting, answers, notices) = {
+            let (waiting, responses, notices) = {
                 let queue = outgoing.queue.lock();
-                (!queue.contents.is_empty(), queue.answers, queue.notices)
+                (!queue.contents.is_empty(), queue.responses, queue.notices)
             };
             if notices > NOTICES_BYTES_MAX {
                 return "it does not read its notices".to_owned();
@@ -225,9 +225,9 @@ impl Serving {
                         return reason;
                     }
                 }
-                Some(answered) = self.open.next(), if answers < SENDING_BYTES_MAX => {
-                    self.answered(answered);
-                    self.take_ready_answers().await;
+                Some(handled) = self.open.next(), if responses < SENDING_BYTES_MAX => {
+                    self.finish(handled);
+                    self.take_ready_responses().await;
                 }
                 sent = send(&sender, &outgoing), if waiting => {
                     if let Err(broken) = sent {
@@ -240,11 +240,11 @@ impl Serving {
     }
 
     /// Queues further responses that are ready, such as those of one commit, so that they share a frame. Does not wait.
-    async fn take_ready_answers(&mut self) {
+    async fn take_ready_responses(&mut self) {
         while !self.caller.outgoing.fills_frame()
-            && let Poll::Ready(Some(answered)) = futures::poll!(self.open.next())
+            && let Poll::Ready(Some(handled)) = futures::poll!(self.open.next())
         {
-            self.answered(answered);
+            self.finish(handled);
         }
     }
 
@@ -276,33 +276,33 @@ impl Serving {
         if self.numbers.insert(number, (abort, weight)).is_some() {
             return Err("two requests have the same number".to_owned());
         }
-        let answer = self.answers.handle(self.caller.clone(), body);
-        let answer = AssertUnwindSafe(answer).catch_unwind();
-        let answer = Abortable::new(answer, aborted).map(move |answer| {
+        let response = self.handler.handle(self.caller.clone(), body);
+        let response = AssertUnwindSafe(response).catch_unwind();
+        let response = Abortable::new(response, aborted).map(move |response| {
             let failed = || "the handler panicked".to_owned();
             (
                 number,
-                answer.ok().map(|answer| answer.map_err(|_| failed())),
+                response.ok().map(|response| response.map_err(|_| failed())),
             )
         });
-        self.open.push(answer.boxed());
+        self.open.push(response.boxed());
         Ok(())
     }
 
     fn cancel(&mut self, number: u64) {
-        // If it is missing, the request has been answered in the meantime.
+        // If it is missing, the request has been completed in the meantime.
         if let Some((abort, weight)) = self.numbers.remove(&number) {
             self.weight -= weight;
             abort.abort();
         }
     }
 
-    fn answered(&mut self, (number, answer): HandledRequest) {
+    fn finish(&mut self, (number, response): HandledRequest) {
         if let Some((_, weight)) = self.numbers.remove(&number) {
             self.weight -= weight;
         }
-        if let Some(answer) = answer {
-            self.caller.outgoing.answer(number, answer);
+        if let Some(response) = response {
+            self.caller.outgoing.respond(number, response);
         }
     }
 }

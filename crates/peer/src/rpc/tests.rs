@@ -18,8 +18,8 @@ const TWO: NodeId = NodeId(2);
 /// Two nodes. The first one sends requests to the second.
 struct World {
     asking: RpcEndpoint,
-    answering: RpcEndpoint,
-    answers: Arc<Script>,
+    responding: RpcEndpoint,
+    script: Arc<Script>,
     heard: Arc<Heard>,
 }
 
@@ -117,7 +117,7 @@ enum Event {
     Told(NodeId, Bytes),
     Lost(NodeId),
     /// The response to a request of the test.
-    Answered(Bytes),
+    Responded(Bytes),
 }
 
 #[derive(Default)]
@@ -176,17 +176,17 @@ impl RpcHandler for Mute {
 }
 
 async fn soon<T>(awaited: impl Future<Output = T>) -> T {
-    let patient = time::timeout(Duration::from_secs(60), awaited);
-    patient.await.expect("within a minute")
+    let limited = time::timeout(Duration::from_secs(60), awaited);
+    limited.await.expect("within a minute")
 }
 
 impl World {
     fn new(first: Arc<dyn Links>, second: Arc<dyn Links>, class: Class) -> Self {
-        let (answers, heard) = (Arc::new(Script::default()), Arc::new(Heard::default()));
-        let answering = RpcEndpoint::start(RpcSetup {
+        let (script, heard) = (Arc::new(Script::default()), Arc::new(Heard::default()));
+        let responding = RpcEndpoint::start(RpcSetup {
             links: second,
             class,
-            answers: Arc::new(Scripted(answers.clone())),
+            answers: Arc::new(Scripted(script.clone())),
             events: Arc::new(Heard::default()),
         });
         let asking = RpcEndpoint::start(RpcSetup {
@@ -197,8 +197,8 @@ impl World {
         });
         Self {
             asking,
-            answering,
-            answers,
+            responding,
+            script,
             heard,
         }
     }
@@ -223,14 +223,14 @@ impl World {
     }
 
     async fn working(&self, requests: usize) {
-        let mut working = self.answers.working.subscribe();
+        let mut working = self.script.working.subscribe();
         soon(working.wait_for(|(now, _)| *now == requests))
             .await
             .expect("kept");
     }
 
     async fn lost(&self, links: usize) {
-        let mut lost = self.answers.lost.subscribe();
+        let mut lost = self.script.lost.subscribe();
         soon(lost.wait_for(|lost| lost.len() >= links))
             .await
             .expect("kept");
@@ -244,10 +244,12 @@ async fn keeps_the_contract(world: &World) {
 
     // Many requests at once arrive in order, and each gets its own response.
     let requests: Vec<Bytes> = (0..2_000).map(|n| format!("request {n}").into()).collect();
-    let answers = requests.iter().map(|it| world.asking.call(TWO, it.clone()));
-    let answers = soon(future::try_join_all(answers)).await.expect("answered");
-    assert!(answers == requests, "each request has its own response");
-    assert!(world.answers.seen() == requests, "in order");
+    let responses = requests.iter().map(|it| world.asking.call(TWO, it.clone()));
+    let responses = soon(future::try_join_all(responses))
+        .await
+        .expect("a response");
+    assert!(responses == requests, "each request has its own response");
+    assert!(world.script.seen() == requests, "in order");
 
     // A slow request does not delay others.
     let held = world.asking.call(TWO, "hold".into());
@@ -255,20 +257,20 @@ async fn keeps_the_contract(world: &World) {
     assert!(held.as_mut().now_or_never().is_none());
     assert_eq!(world.call("quick").await, Ok("quick".into()));
     assert!(held.as_mut().now_or_never().is_none());
-    world.answers.release();
+    world.script.release();
     assert_eq!(soon(held).await, Ok("hold".into()));
 
     // Notices arrive before the response that was sent after them, and none is lost.
     for _ in 0..10 {
-        let answer = world.call("tell").await.expect("answered");
-        world.heard.note(Event::Answered(answer));
+        let response = world.call("tell").await.expect("a response");
+        world.heard.note(Event::Responded(response));
     }
     let told = Event::Told(TWO, "tell".into());
     let round = [
         told.clone(),
         told.clone(),
         told,
-        Event::Answered("tell".into()),
+        Event::Responded("tell".into()),
     ];
     let heard = world.heard.events.lock()[1..].to_vec();
     assert_eq!(heard, vec![round; 10].concat());
@@ -281,11 +283,8 @@ async fn keeps_the_contract(world: &World) {
         "{rejected:?}"
     );
     for impossible in ["long", "panic"] {
-        let unanswered = world.call(impossible).await;
-        assert!(
-            matches!(unanswered, Err(RpcError::Unknown(_))),
-            "{unanswered:?}"
-        );
+        let failed = world.call(impossible).await;
+        assert!(matches!(failed, Err(RpcError::Unknown(_))), "{failed:?}");
     }
     assert_eq!(world.call("after").await, Ok("after".into()));
     let stranger = world.asking.call(NodeId(3), "to whom?".into()).await;
@@ -299,8 +298,8 @@ async fn keeps_the_contract(world: &World) {
     world.heard.until(|it| it.contains(&Event::Lost(TWO))).await;
     let closed = world.call("too late").await;
     assert!(matches!(closed, Err(RpcError::NotSent(_))));
-    let id = world.answers.callers.lock()[0].id;
-    assert_eq!(*world.answers.lost.borrow(), [id]);
+    let id = world.script.callers.lock()[0].id;
+    assert_eq!(*world.script.lost.borrow(), [id]);
     assert_eq!(id.node, ONE);
 }
 
@@ -372,8 +371,8 @@ async fn a_request_that_is_dropped_is_cancelled() {
     drop(unsent);
     world.working(1).await;
     assert_eq!(world.call("last").await, Ok("last".into()));
-    assert!(!world.answers.seen().contains(&"never".into()));
-    world.answers.release();
+    assert!(!world.script.seen().contains(&"never".into()));
+    world.script.release();
     assert_eq!(soon(held.remove(0)).await, Ok("hold 2".into()));
 }
 
@@ -392,7 +391,7 @@ async fn a_cut_fails_all_requests_and_the_link_is_opened_again() {
     // The link's task may have sent the second request or not.
     let (sent, unsent) = soon(future::join(sent, unsent)).await;
     assert!(matches!(sent, Err(RpcError::Unknown(_))), "{sent:?}");
-    let seen = world.answers.seen().contains(&"unsent".into());
+    let seen = world.script.seen().contains(&"unsent".into());
     assert!(
         matches!(unsent, Err(RpcError::NotSent(_))) && !seen
             || matches!(unsent, Err(RpcError::Unknown(_))),
@@ -410,10 +409,10 @@ async fn a_cut_fails_all_requests_and_the_link_is_opened_again() {
     hub.reconnect(TWO);
     world.open().await;
     assert_eq!(world.call("again").await, Ok("again".into()));
-    let callers = world.answers.callers.lock();
+    let callers = world.script.callers.lock();
     let (first, last) = (callers[0].id, callers[callers.len() - 1].id);
     assert_ne!(first, last, "another link");
-    assert_eq!(*world.answers.lost.borrow(), [first], "the first, once");
+    assert_eq!(*world.script.lost.borrow(), [first], "the first, once");
     // A notice to a lost caller is dropped.
     callers[0].notify("lost".into());
     let told = world.heard.count(|it| matches!(it, Event::Told(..)));
@@ -469,13 +468,13 @@ async fn requests_wait_for_room_in_the_window() {
     let questions = (0..count).map(|_| world.asking.call(TWO, body.clone()));
     let mut questions = Box::pin(future::join_all(questions));
     let fill = WINDOW_BYTES / BODY - 1;
-    let mut working = world.answers.working.subscribe();
+    let mut working = world.script.working.subscribe();
     let full = working.wait_for(|(requests, _)| *requests >= fill);
     soon(future::select(&mut questions, Box::pin(full))).await;
     for _ in 0..1_000 {
         assert!(questions.as_mut().now_or_never().is_none());
         yield_now().await;
-        let (requests, bytes) = *world.answers.working.borrow();
+        let (requests, bytes) = *world.script.working.borrow();
         assert!(
             bytes <= WINDOW_BYTES,
             "{requests} requests of {bytes} bytes"
@@ -483,30 +482,30 @@ async fn requests_wait_for_room_in_the_window() {
     }
     let most = Arc::new(AtomicUsize::new(0));
     let watching = tokio::spawn({
-        let (most, mut working) = (most.clone(), world.answers.working.subscribe());
+        let (most, mut working) = (most.clone(), world.script.working.subscribe());
         async move {
             while working.changed().await.is_ok() {
                 most.fetch_max(working.borrow_and_update().1, Ordering::Relaxed);
             }
         }
     });
-    world.answers.release();
-    for answer in soon(questions).await {
-        assert_eq!(answer.expect("answered").len(), BODY);
+    world.script.release();
+    for response in soon(questions).await {
+        assert_eq!(response.expect("a response").len(), BODY);
     }
     assert!(most.load(Ordering::Relaxed) <= WINDOW_BYTES);
-    assert_eq!(world.answers.seen().len(), count);
+    assert_eq!(world.script.seen().len(), count);
     watching.abort();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_that_does_not_read_its_notices_loses_its_link() {
     let hub = MemoryLinks::new();
-    let answers = Arc::new(Script::default());
-    let _answering = RpcEndpoint::start(RpcSetup {
+    let script = Arc::new(Script::default());
+    let _responding = RpcEndpoint::start(RpcSetup {
         links: hub.of(TWO),
         class: Class::Forward,
-        answers: Arc::new(Scripted(answers.clone())),
+        answers: Arc::new(Scripted(script.clone())),
         events: Arc::new(Heard::default()),
     });
     let link = hub.of(ONE).open(TWO, Class::Forward).await.expect("a link");
@@ -517,16 +516,16 @@ async fn a_caller_that_does_not_read_its_notices_loses_its_link() {
     let mut request = Some(request);
     let frame = message::frame(|| request.take()).expect("a message");
     link.sender.send(frame).await.expect("up");
-    let mut working = answers.working.subscribe();
+    let mut working = script.working.subscribe();
     soon(working.wait_for(|(requests, _)| *requests == 1))
         .await
         .expect("kept");
-    let caller = answers.callers.lock()[0].clone();
+    let caller = script.callers.lock()[0].clone();
     let notice = Bytes::from(vec![0; 1 << 20]);
     for _ in 0..64 {
         caller.notify(notice.clone());
     }
-    let mut lost = answers.lost.subscribe();
+    let mut lost = script.lost.subscribe();
     soon(lost.wait_for(|lost| *lost == [caller.id]))
         .await
         .expect("kept");
@@ -573,14 +572,14 @@ async fn with_the_last_handle_links_and_jobs_end() {
     world.working(1).await;
     let World {
         asking,
-        answering,
-        answers,
+        responding,
+        script,
         ..
     } = world;
-    drop(answering);
+    drop(responding);
     let failed = soon(held).await.expect("no panic");
     assert!(matches!(failed, Err(RpcError::Unknown(_))), "{failed:?}");
-    let mut lost = answers.lost.subscribe();
+    let mut lost = script.lost.subscribe();
     soon(lost.wait_for(|lost| lost.len() == 1))
         .await
         .expect("kept");
@@ -612,7 +611,7 @@ async fn messages_in_next_frame(link: &mut crate::Link) -> usize {
 #[tokio::test(start_paused = true)]
 async fn responses_that_are_ready_together_share_a_frame() {
     let hub = MemoryLinks::new();
-    let _answering = endpoint(&hub, TWO, &Arc::default());
+    let _responding = endpoint(&hub, TWO, &Arc::default());
     let mut link = soon(hub.of(ONE).open(TWO, Class::Forward))
         .await
         .expect("a link");

@@ -1,6 +1,6 @@
 //! The messages between replicas on different nodes.
 //!
-//! An answer can only be interpreted together with its request. The node that sent the request therefore keeps the
+//! A response can only be interpreted together with its request. The node that sent the request therefore keeps the
 //! parts of it that it needs.
 
 use bytes::Bytes;
@@ -46,9 +46,9 @@ pub(crate) enum Call {
         leader: Vote,
         had: LogId,
     },
-    /// Says that the sending node is alive. Has no answer.
+    /// Says that the sending node is alive. Has no response.
     Heartbeat,
-    /// Asks whether the receiving node still hears from the given node.
+    /// Asks whether the receiving node still receives frames from the given node.
     IndirectProbe(NodeId),
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Arrived {
     pub(crate) call: Result<Call, DecodeFault>,
 }
 
-/// The answer to an append request. A replica appends all entries of a request or none.
+/// The response to an append request. A replica appends all entries of a request or none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AppendOutcome {
     Success,
@@ -131,26 +131,26 @@ fn call(body: Option<request::Body>) -> Result<Call, DecodeFault> {
     })
 }
 
-pub(crate) fn encode_answer(number: u64, body: answer::Body) -> Bytes {
-    let answer = proto::Answer {
+pub(crate) fn encode_response(number: u64, body: answer::Body) -> Bytes {
+    let response = proto::Answer {
         number,
         body: Some(body),
     };
-    answer.encode_to_vec().into()
+    response.encode_to_vec().into()
 }
 
-pub(crate) fn decode_answer(bytes: Bytes) -> Result<(u64, answer::Body), DecodeFault> {
-    let answer: proto::Answer = decode("an answer", bytes)?;
-    let body = answer.body.ok_or(missing("an answer", "body"))?;
-    Ok((answer.number, body))
+pub(crate) fn decode_response(bytes: Bytes) -> Result<(u64, answer::Body), DecodeFault> {
+    let response: proto::Answer = decode("an answer", bytes)?;
+    let body = response.body.ok_or(missing("an answer", "body"))?;
+    Ok((response.number, body))
 }
 
 /// Encodes the message that says that this node is alive.
-pub(crate) fn encode_pulse() -> Bytes {
+pub(crate) fn encode_heartbeat() -> Bytes {
     encode_request(NO_GROUP, 0, request::Body::Heartbeat(proto::Heartbeat {}))
 }
 
-pub(crate) fn hears_message(node: NodeId) -> request::Body {
+pub(crate) fn indirect_probe_message(node: NodeId) -> request::Body {
     request::Body::IndirectProbe(proto::IndirectProbe { node_id: node.0 })
 }
 
@@ -202,7 +202,10 @@ fn consecutive(previous: Option<LogId>, entries: Vec<Entry>) -> Result<Vec<Entry
     Ok(entries)
 }
 
-pub(crate) fn append_answer(previous: Option<&LogId>, response: &AppendOutcome) -> answer::Body {
+pub(crate) fn append_response_message(
+    previous: Option<&LogId>,
+    response: &AppendOutcome,
+) -> answer::Body {
     use proto::append_answer::Outcome;
     let outcome = match response {
         AppendOutcome::Success => Outcome::Appended(proto::Appended {}),
@@ -242,7 +245,7 @@ fn vote_call(message: &proto::VoteCall) -> Result<VoteRequest<TypeConfig>, Decod
     Ok(request)
 }
 
-pub(crate) fn vote_answer(response: &VoteResponse<TypeConfig>) -> proto::VoteAnswer {
+pub(crate) fn vote_response_message(response: &VoteResponse<TypeConfig>) -> proto::VoteAnswer {
     proto::VoteAnswer {
         vote: Some(vote_message(&response.vote)),
         granted: response.vote_granted,
@@ -276,7 +279,9 @@ fn transfer(
     ))
 }
 
-pub(crate) fn transfer_answer(response: &TransferLeaderResponse<TypeConfig>) -> answer::Body {
+pub(crate) fn transfer_response_message(
+    response: &TransferLeaderResponse<TypeConfig>,
+) -> answer::Body {
     use proto::transfer_leader_answer::Outcome;
     let outcome = match response {
         Ok(()) => Outcome::Accepted(proto::TransferAccepted {}),
@@ -361,27 +366,29 @@ pub(crate) fn decode_snapshot_part(bytes: Bytes) -> Result<SnapshotPart, DecodeF
     })
 }
 
-/// Encodes the answer to a snapshot: the receiver's current vote, or the reason why the snapshot was not installed.
-pub(crate) fn encode_snapshot_answer(outcome: Result<&Vote, String>) -> Bytes {
+/// Encodes the response to a snapshot: the receiver's current vote, or the reason why the snapshot was not installed.
+pub(crate) fn encode_snapshot_response(outcome: Result<&Vote, String>) -> Bytes {
     use proto::snapshot_answer::Outcome;
     let outcome = match outcome {
         Ok(vote) => Outcome::Vote(vote_message(vote)),
         Err(reason) => Outcome::Rejected(reason),
     };
-    let answer = proto::SnapshotAnswer {
+    let response = proto::SnapshotAnswer {
         outcome: Some(outcome),
     };
-    answer.encode_to_vec().into()
+    response.encode_to_vec().into()
 }
 
-pub(crate) fn decode_snapshot_answer(bytes: Bytes) -> Result<Result<Vote, String>, DecodeFault> {
+pub(crate) fn decode_snapshot_response(bytes: Bytes) -> Result<Result<Vote, String>, DecodeFault> {
     use proto::snapshot_answer::Outcome;
-    const ANSWER: &str = "an answer to a snapshot";
-    let answer: proto::SnapshotAnswer = decode(ANSWER, bytes)?;
-    Ok(match answer.outcome.ok_or(missing(ANSWER, "outcome"))? {
-        Outcome::Vote(stands) => Ok(vote(&stands)),
-        Outcome::Rejected(reason) => Err(reason),
-    })
+    const RESPONSE: &str = "an answer to a snapshot";
+    let response: proto::SnapshotAnswer = decode(RESPONSE, bytes)?;
+    Ok(
+        match response.outcome.ok_or(missing(RESPONSE, "outcome"))? {
+            Outcome::Vote(stands) => Ok(vote(&stands)),
+            Outcome::Rejected(reason) => Err(reason),
+        },
+    )
 }
 
 fn some_vote(what: &'static str, message: Option<&proto::Vote>) -> Result<Vote, DecodeFault> {

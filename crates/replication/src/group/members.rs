@@ -184,14 +184,14 @@ impl Group {
         asked.map_err(|_| Stopped)?;
         let another =
             leadership.wait_for(|seen| seen.leader.is_some_and(|leader| leader != self.0.node));
-        match tokio::time::timeout(self.transfer_patience(), another).await {
+        match tokio::time::timeout(self.transfer_timeout(), another).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(Stopped.into()),
             Err(_) => Err(ChangeError::Unknown),
         }
     }
 
-    fn transfer_patience(&self) -> Duration {
+    fn transfer_timeout(&self) -> Duration {
         2 * self.0.election_timeout_max
     }
 }

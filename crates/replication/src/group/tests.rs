@@ -187,7 +187,7 @@ async fn proposals_of_another_leadership_are_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_dropped_future_gives_up_the_answer_not_the_entry() {
+async fn a_dropped_future_gives_up_the_result_not_the_entry() {
     let node = single();
     let (group, term) = node.start_single().await;
     drop(group.propose(term, commands(0)));

@@ -199,7 +199,7 @@ async fn an_entry_that_does_not_decode_is_a_fault() {
     };
     let (done, durable) = durable();
     log.log.append(vec![damaged], done);
-    durable.await.expect("an answer").expect("durable");
+    durable.await.expect("a response").expect("durable");
     let error = log
         .try_get_log_entries(0..1)
         .await

@@ -154,18 +154,18 @@ impl Attached {
     pub(crate) fn compare(
         &self,
         asked: &VoteRequest<TypeConfig>,
-        answer: &VoteResponse<TypeConfig>,
+        response: &VoteResponse<TypeConfig>,
     ) {
-        if answer.vote_granted
+        if response.vote_granted
             || asked.leadership_transfer_from.is_none()
-            || asked.last_log_id >= answer.last_log_id
+            || asked.last_log_id >= response.last_log_id
         {
             return;
         }
         let spent = asked.vote.leader_id().term;
         self.candidacy.0.spent.fetch_max(spent, Ordering::Relaxed);
         self.candidacy.0.now.notify_one();
-        let term = answer.vote.leader_id().term;
+        let term = response.vote.leader_id().term;
         let this = self.clone();
         tokio::spawn(async move { this.ask(term, Duration::ZERO).await });
     }
@@ -251,7 +251,7 @@ fn campaign_delay(quiet: u64, limit: u64, turn: u32) -> Option<Duration> {
     (over % PAUSE == 0).then(|| CAMPAIGN_STAGGER * turn)
 }
 
-/// Returns this node's place in the order in which the remaining voters campaign, or `None` if it has no vote. The
+/// Returns this node's position in the order in which the remaining voters campaign, or `None` if it has no vote. The
 /// order depends on the group, so that the groups of a lost leader are spread over the remaining nodes.
 fn turn(group: GroupId, voters: &BTreeSet<NodeId>, gone: NodeId, me: NodeId) -> Option<u32> {
     let mut left: Vec<NodeId> = voters.iter().copied().filter(|it| *it != gone).collect();
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn remaining_voters_have_different_places_and_groups_begin_with_different_voters() {
+    fn remaining_voters_have_different_positions_and_groups_begin_with_different_voters() {
         assert_eq!([of(4, 1), of(4, 3)], [Some(0), Some(1)]);
         assert_eq!([of(5, 1), of(5, 3)], [Some(1), Some(0)]);
     }
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_leader_and_nodes_without_a_vote_have_no_place() {
+    fn a_lost_leader_and_nodes_without_a_vote_have_no_position() {
         assert_eq!([of(4, 2), of(4, 9)], [None, None]);
         let alone = [2].map(NodeId).into();
         assert_eq!(turn(GroupId(4), &alone, NodeId(2), NodeId(1)), None);

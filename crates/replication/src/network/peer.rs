@@ -28,7 +28,7 @@ use crate::{
     types::{LogId, NodeId, TypeConfig, Vote},
 };
 
-pub(crate) type Answer<'a, T> = BoxFuture<'a, Result<T, RPCError<TypeConfig>>>;
+pub(crate) type ResponseFuture<'a, T> = BoxFuture<'a, Result<T, RPCError<TypeConfig>>>;
 pub(crate) type Requests = BoxStream<'static, AppendEntriesRequest<TypeConfig>>;
 pub(crate) type Responses<'a> =
     BoxStream<'a, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -39,32 +39,36 @@ pub(crate) type StateSnapshot = SnapshotOf<TypeConfig, SnapshotContent>;
 pub(crate) trait Peer: Send + Sync + 'static {
     /// Appends entries, with many requests in flight. Responses come in the order of the requests. The timeout applies
     /// to requests without entries. Others may take as long as the follower needs to write them.
-    fn append(&mut self, requests: Requests, timeout: Duration) -> Answer<'_, Responses<'_>>;
+    fn append(
+        &mut self,
+        requests: Requests,
+        timeout: Duration,
+    ) -> ResponseFuture<'_, Responses<'_>>;
     fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, VoteResponse<TypeConfig>>;
+    ) -> ResponseFuture<'_, VoteResponse<TypeConfig>>;
     /// Asks whether the peer would grant its vote. Changes nothing on the peer.
     fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, VoteResponse<TypeConfig>>;
+    ) -> ResponseFuture<'_, VoteResponse<TypeConfig>>;
     /// Sends a snapshot. The timeout applies to each chunk, and to the installation after the last one.
     fn snapshot(
         &mut self,
         vote: Vote,
         snapshot: StateSnapshot,
         timeout: Duration,
-    ) -> Answer<'_, SnapshotResponse<TypeConfig>>;
+    ) -> ResponseFuture<'_, SnapshotResponse<TypeConfig>>;
     fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, TransferLeaderResponse<TypeConfig>>;
+    ) -> ResponseFuture<'_, TransferLeaderResponse<TypeConfig>>;
     /// Returns the peer's digest of the range of the log that ends with entry `through`.
-    fn check(&mut self, through: u64, timeout: Duration) -> Answer<'_, Check>;
+    fn check(&mut self, through: u64, timeout: Duration) -> ResponseFuture<'_, Check>;
     /// Tells the replica that it lacks an entry that it had acknowledged. Always fails: a replica that agrees stops,
     /// and any other replica returns the reason why the report is wrong.
     fn report_rollback(
@@ -72,7 +76,7 @@ pub(crate) trait Peer: Send + Sync + 'static {
         leader: Vote,
         had: LogId,
         timeout: Duration,
-    ) -> Answer<'_, Infallible>;
+    ) -> ResponseFuture<'_, Infallible>;
 }
 
 /// Creates an error after which openraft waits before it retries.
@@ -99,7 +103,7 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
         &'s mut self,
         mut requests: S,
         option: RPCOption,
-    ) -> Answer<'s, Responses<'s>>
+    ) -> ResponseFuture<'s, Responses<'s>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -110,15 +114,15 @@ impl NetStreamAppend<TypeConfig> for PeerClient {
                     let term = first.vote.leader_id().term;
                     let timeout = option.soft_ttl();
                     if let Some(had) = self.match_indexes.take_rollback(self.target, term) {
-                        let Err(answered) =
+                        let Err(failure) =
                             self.peer.report_rollback(first.vote, had, timeout).await;
-                        return Err(answered);
+                        return Err(failure);
                     }
                     let requests = stream::once(future::ready(first)).chain(requests);
                     let requests = requests.map(with_known_commit);
                     let check = self.match_indexes.stream_check(self.target, term);
-                    let answers = self.peer.append(Box::pin(requests), timeout).await?;
-                    let checked = answers.map(move |answer| check(answer?));
+                    let responses = self.peer.append(Box::pin(requests), timeout).await?;
+                    let checked = responses.map(move |response| check(response?));
                     Ok(Box::pin(checked) as Responses<'s>)
                 }
                 None => Ok(Box::pin(stream::empty()) as Responses<'s>),

@@ -61,10 +61,15 @@ impl Known {
     ///
     /// # Errors
     /// The follower lacks entries that it had acknowledged.
-    fn check(&mut self, follower: NodeId, term: u64, answer: AppendResult<TypeConfig>) -> Checked {
+    fn check(
+        &mut self,
+        follower: NodeId,
+        term: u64,
+        response: AppendResult<TypeConfig>,
+    ) -> Checked {
         let known = self.followers.entry(follower).or_default();
         if term < known.term {
-            return Ok(answer);
+            return Ok(response);
         }
         if term > known.term {
             *known = Follower {
@@ -72,7 +77,7 @@ impl Known {
                 ..Follower::default()
             };
         }
-        match &answer {
+        match &response {
             Ok(last) => {
                 known.last = (*last).max(known.last);
                 known.found_lacking = 0;
@@ -94,7 +99,7 @@ impl Known {
             }
             Err(_) => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -124,14 +129,14 @@ impl MatchIndexes {
     ) -> impl Fn(AppendResult<TypeConfig>) -> Checked + use<> {
         let shared = self.0.clone();
         let joins = shared.lock().joins.get(&follower).copied();
-        move |answer| {
+        move |response| {
             let mut known = shared.lock();
             if known.joins.get(&follower).copied() != joins {
                 return Err(unreachable(format!(
                     "node {follower} has rejoined the group"
                 )));
             }
-            known.check(follower, term, answer)
+            known.check(follower, term, response)
         }
     }
 
@@ -190,8 +195,13 @@ mod tests {
     }
 
     impl MatchIndexes {
-        fn check(&self, follower: NodeId, term: u64, answer: AppendResult<TypeConfig>) -> Checked {
-            self.stream_check(follower, term)(answer)
+        fn check(
+            &self,
+            follower: NodeId,
+            term: u64,
+            response: AppendResult<TypeConfig>,
+        ) -> Checked {
+            self.stream_check(follower, term)(response)
         }
     }
 
@@ -233,7 +243,7 @@ mod tests {
         }
         assert!(
             match_indexes.check(NODE, 1, has(2)).is_ok(),
-            "an older answer"
+            "an older response"
         );
         assert!(
             match_indexes.check(NODE, 1, lacks(5)).is_err(),

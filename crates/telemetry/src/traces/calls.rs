@@ -37,7 +37,7 @@ where
         let listening = tracing::span_enabled!(target: span_targets::CALL, Level::TRACE);
         let span = listening.then(|| span_of(request.uri().path(), request.headers()));
         TracedResponse {
-            answer: self.0.call(request),
+            future: self.0.call(request),
             span,
         }
     }
@@ -45,7 +45,7 @@ where
 
 /// The future of a response, with the span of its call.
 pub struct TracedResponse<F> {
-    answer: F,
+    future: F,
     span: Option<Span>,
 }
 
@@ -56,11 +56,11 @@ where
     type Output = Result<Response<Body>, Infallible>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { answer, span } = self.get_mut();
+        let Self { future, span } = self.get_mut();
         let Some(open) = span else {
-            return Pin::new(answer).poll(cx);
+            return Pin::new(future).poll(cx);
         };
-        let polled = open.in_scope(|| Pin::new(answer).poll(cx));
+        let polled = open.in_scope(|| Pin::new(future).poll(cx));
         if let Poll::Ready(Ok(response)) = &polled {
             open.record("rpc.grpc.status_code", code_of(response.headers()));
             *span = None;

@@ -25,7 +25,7 @@ const BATCH_SPANS: usize = 512;
 /// How long a span waits for others before it is sent.
 const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a collector may take to respond.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Path at which collectors receive traces over HTTP.
 const HTTP_PATH: &str = "/v1/traces";
@@ -103,20 +103,20 @@ fn exporter(endpoint: &str, over_http: bool) -> anyhow::Result<(Collector, SpanE
             "" | "/" => format!("{}{HTTP_PATH}", endpoint.trim_end_matches('/')),
             _ => endpoint.to_owned(),
         };
-        let collector = Collector::new(&url.parse()?, ANSWER_TIMEOUT)?;
+        let collector = Collector::new(&url.parse()?, RESPONSE_TIMEOUT)?;
         let exporter = SpanExporter::builder()
             .with_http()
             .with_http_client(collector.clone())
             .with_protocol(Protocol::HttpBinary)
             .with_endpoint(url)
-            .with_timeout(ANSWER_TIMEOUT);
+            .with_timeout(RESPONSE_TIMEOUT);
         return Ok((collector, exporter.build()?));
     }
-    let collector = Collector::new(&url, ANSWER_TIMEOUT)?;
+    let collector = Collector::new(&url, RESPONSE_TIMEOUT)?;
     let exporter = SpanExporter::builder()
         .with_tonic()
         .with_channel(collector.channel(&url)?)
-        .with_timeout(ANSWER_TIMEOUT);
+        .with_timeout(RESPONSE_TIMEOUT);
     Ok((collector, exporter.build()?))
 }
 

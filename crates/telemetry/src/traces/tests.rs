@@ -51,9 +51,9 @@ fn attribute(span: &SpanData, key: &str) -> Option<String> {
 /// A service whose response depends on the path. During each call, it records the trace context `SDK`, as one in a
 /// message.
 #[derive(Clone)]
-struct Answers;
+struct Responder;
 
-impl Service<Request<()>> for Answers {
+impl Service<Request<()>> for Responder {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<'static, Result<Response<Body>, Infallible>>;
@@ -63,7 +63,7 @@ impl Service<Request<()>> for Answers {
     }
 
     fn call(&mut self, request: Request<()>) -> Self::Future {
-        let answer = match request.uri().path() {
+        let response = match request.uri().path() {
             "/Hub/Missing" => Status::not_found("nothing").into_http(),
             "/Hub/Broken" => Status::internal("broken").into_http(),
             "/Hub/Never" => return std::future::pending().boxed(),
@@ -73,7 +73,7 @@ impl Service<Request<()>> for Answers {
             // Recorded in the second poll, as when a body is read.
             futures::pending!();
             tracing::trace!(target: span_targets::CALLER, traceparent = SDK);
-            Ok(answer)
+            Ok(response)
         }
         .boxed()
     }
@@ -84,10 +84,10 @@ fn call(path: &str, header: Option<&str>) {
     if let Some(context) = header {
         request = request.header("traceparent", context);
     }
-    let mut answer = Traced(Answers).call(request.body(()).expect("a valid request"));
+    let mut response = Traced(Responder).call(request.body(()).expect("a valid request"));
     // All responses but the one that never comes take two polls.
     for _ in 0..2 {
-        if (&mut answer).now_or_never().is_some() {
+        if (&mut response).now_or_never().is_some() {
             return;
         }
     }

@@ -50,7 +50,7 @@ impl Net {
     fn call<T: Send + 'static>(
         &self,
         address: &str,
-        answer: impl FnOnce(
+        respond: impl FnOnce(
             Arc<FormationHandler>,
         ) -> futures::future::BoxFuture<'static, Result<T, Denied>>
         + Send
@@ -65,11 +65,11 @@ impl Net {
             let Some(handler) = handler.filter(|_| !net.chance()) else {
                 return Err(lost());
             };
-            let answer = answer(handler).await;
+            let response = respond(handler).await;
             if net.chance() {
                 return Err(lost());
             }
-            answer.map_err(CallFailure::from)
+            response.map_err(CallFailure::from)
         }
         .boxed()
     }

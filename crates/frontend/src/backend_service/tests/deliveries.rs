@@ -5,14 +5,14 @@ use tonic::Code;
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn trap_93_only_the_last_answer_may_be_repeated() {
+async fn trap_93_only_the_last_completion_may_be_repeated() {
     let (node, neighbour) = Node::start_beside(Config::default()).await;
     for (id, client) in [("here", node.backend()), ("there", neighbour.backend())] {
         let mut host = Host::connect(client.clone()).await;
         let mut client = client;
         create(&mut client, id).await;
         let (turn, token) = host.turn().await;
-        let first = answer(&turn, &token);
+        let first = completion(&turn, &token);
         host.complete(first.clone()).await;
         host.complete(first.clone()).await;
         let counted = CompleteOrchestrationWorkItemRequest {
@@ -27,7 +27,7 @@ async fn trap_93_only_the_last_answer_may_be_repeated() {
 
         add(&mut client, id, raised("Go")).await.expect("raised");
         let (turn, next) = host.turn().await;
-        host.complete(answer(&turn, &next)).await;
+        host.complete(completion(&turn, &next)).await;
         let rejected = client.complete_orchestration_work_item(first).await;
         assert_eq!(rejected.expect_err("long over").code(), Code::NotFound);
         // Trap 95: releasing or abandoning a completed item is not an error.
@@ -52,7 +52,7 @@ async fn an_activity_has_one_result_and_it_is_its_own() {
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    let mut first = answer(&turn, &token);
+    let mut first = completion(&turn, &token);
     let task = event(
         3,
         EventType::TaskScheduled(TaskScheduledEvent {
@@ -104,7 +104,7 @@ async fn an_impossible_turn_is_rejected_and_the_item_stays_leased() {
         rejected.message().contains("executionStarted"),
         "{rejected:?}"
     );
-    host.complete(ending(answer(&turn, &token))).await;
+    host.complete(ending(completion(&turn, &token))).await;
     node.stop().await;
 }
 

@@ -27,13 +27,13 @@ fn done(batch: &EntityRequest, token: &str) -> CompleteEntityWorkItemRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_classic_call_is_answered_in_the_classic_manner() {
+async fn a_classic_call_gets_its_result_in_the_classic_manner() {
     let node = node().await;
     let mut client = node.backend();
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    let mut call = answer(&turn, &token);
+    let mut call = completion(&turn, &token);
     let request = r#"{"op":"add","id":"7b1e","parent":"a","parentExecution":"execution of a"}"#;
     let asked = EventType::EventRaised(EventRaisedEvent {
         name: "op".to_owned(),
@@ -84,13 +84,13 @@ async fn a_classic_call_is_answered_in_the_classic_manner() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_call_ends_when_the_entity_answers_in_the_classic_manner() {
+async fn a_call_ends_when_the_entity_replies_in_the_classic_manner() {
     let node = node().await;
     let mut client = node.backend();
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    let mut call = answer(&turn, &token);
+    let mut call = completion(&turn, &token);
     let asked = EventType::EntityOperationCalled(EntityOperationCalledEvent {
         request_id: "7b1e".to_owned(),
         operation: "add".to_owned(),
@@ -107,7 +107,7 @@ async fn a_call_ends_when_the_entity_answers_in_the_classic_manner() {
 
     let (batch, token) = host.batch().await;
     let mut outcome = done(&batch, &token);
-    let answered = EventType::EventRaised(EventRaisedEvent {
+    let reply = EventType::EventRaised(EventRaisedEvent {
         name: "7b1e".to_owned(),
         input: Some(r#"{"result":"3"}"#.to_owned()),
     });
@@ -116,7 +116,7 @@ async fn a_call_ends_when_the_entity_answers_in_the_classic_manner() {
             instance_id: "a".to_owned(),
             execution_id: None,
         }),
-        event: Some(event(-1, answered)),
+        event: Some(event(-1, reply)),
     });
     client
         .complete_entity_work_item(outcome)

@@ -11,7 +11,7 @@ async fn instances_are_steered_by_events() {
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    host.complete(answer(&turn, &token)).await;
+    host.complete(completion(&turn, &token)).await;
     let suspended = EventType::ExecutionSuspended(ExecutionSuspendedEvent { input: None });
     let resumed = EventType::ExecutionResumed(ExecutionResumedEvent { input: None });
     for (steer, expected) in [
@@ -69,7 +69,7 @@ async fn the_response_names_the_events_that_were_not_added() {
     let added = client.add_events(AddEventsRequest {
         events: events.into(),
     });
-    let added = added.await.expect("answered").into_inner();
+    let added = added.await.expect("a response").into_inner();
     assert_eq!(added.unsuccessful_instance_ids, ["missing", "nothing"]);
     node.stop().await;
 }

@@ -17,7 +17,7 @@ pub(super) async fn drain(client: &mut BackendClient, worker_id: &'static str) -
     let name = MetadataValue::from_static(worker_id);
     request.metadata_mut().insert("workerid", name);
     let drained = client.begin_worker_drain(request).await;
-    drained.expect("answered").into_inner().worker_found
+    drained.expect("a response").into_inner().worker_found
 }
 
 /// Waits until a node counts this many workers. Its link to a neighbour may come up later than the neighbour's link to it.
@@ -63,7 +63,7 @@ async fn a_worker_that_goes_is_given_nothing_more_and_keeps_what_it_has() {
     assert_eq!(counts(busy.orchestrator_work_items), (0, 3));
     assert_eq!(busy.connected_workers.expect("there").count, 2);
     for (turn, token) in held {
-        going.complete(ending(answer(&turn, &token))).await;
+        going.complete(ending(completion(&turn, &token))).await;
     }
     let after = metrics(&mut client).await;
     assert_eq!(counts(after.orchestrator_work_items), (0, 1));

@@ -104,7 +104,7 @@ fn raised(name: &str) -> HistoryEvent {
 }
 
 /// Returns a completion that adds the new events to the history, and does nothing else.
-fn answer(turn: &OrchestratorRequest, token: &str) -> CompleteOrchestrationWorkItemRequest {
+fn completion(turn: &OrchestratorRequest, token: &str) -> CompleteOrchestrationWorkItemRequest {
     taken(&turn.new_events, token)
 }
 
@@ -121,16 +121,16 @@ fn taken(new_events: &[HistoryEvent], token: &str) -> CompleteOrchestrationWorkI
 
 /// Adds the end of the orchestration to a completion.
 fn ending(
-    mut answer: CompleteOrchestrationWorkItemRequest,
+    mut completion: CompleteOrchestrationWorkItemRequest,
 ) -> CompleteOrchestrationWorkItemRequest {
     let completed = EventType::ExecutionCompleted(ExecutionCompletedEvent {
         orchestration_status: OrchestrationStatus::Completed as i32,
         result: Some("done".to_owned()),
         failure_details: None,
     });
-    answer.new_history.push(event(9, completed));
-    answer.runtime_status = OrchestrationStatus::Completed as i32;
-    answer
+    completion.new_history.push(event(9, completed));
+    completion.runtime_status = OrchestrationStatus::Completed as i32;
+    completion
 }
 
 async fn create(client: &mut BackendClient, id: &str) {
@@ -148,7 +148,7 @@ async fn state(client: &mut BackendClient, id: &str) -> Option<OrchestrationStat
         instance_id: id.to_owned(),
         get_inputs_and_outputs: true,
     };
-    let response = client.get_instance(request).await.expect("answered");
+    let response = client.get_instance(request).await.expect("a response");
     response.into_inner().orchestration_state
 }
 

@@ -13,10 +13,10 @@ async fn next(session: &mut Session) -> Option<Told> {
     Some(told.request.expect("it says something"))
 }
 
-async fn keep(host: &mut Host, answer: CompleteOrchestrationWorkItemRequest) -> Session {
+async fn keep(host: &mut Host, completion: CompleteOrchestrationWorkItemRequest) -> Session {
     let session = host
         .client
-        .complete_orchestration_work_item_with_extended_session(answer)
+        .complete_orchestration_work_item_with_extended_session(completion)
         .await;
     let mut session = session.expect("committed").into_inner();
     assert!(matches!(
@@ -52,7 +52,7 @@ async fn a_session_is_told_what_comes_until_its_orchestration_ends() {
         let mut client = client;
         create(&mut client, id).await;
         let (turn, token) = host.turn().await;
-        let mut first = keep(&mut host, answer(&turn, &token)).await;
+        let mut first = keep(&mut host, completion(&turn, &token)).await;
         add(&mut client, id, raised("a")).await.expect("raised");
         let events = new_messages(&mut first).await;
         assert_eq!(events.len(), 1);
@@ -60,11 +60,7 @@ async fn a_session_is_told_what_comes_until_its_orchestration_ends() {
         // Events that arrive while the client has a batch wait for the next one.
         add(&mut client, id, raised("b")).await.expect("raised");
         let mut second = keep(&mut host, counted(&events, &token, 1)).await;
-        assert_eq!(
-            next(&mut first).await,
-            None,
-            "another call has taken its place"
-        );
+        assert_eq!(next(&mut first).await, None, "another call has replaced it");
         let events = new_messages(&mut second).await;
         let last = ending(counted(&events, &token, 2));
         let mut third = keep(&mut host, last).await;
@@ -83,11 +79,11 @@ async fn a_repeated_completion_gets_the_same_events_again() {
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    let answer = answer(&turn, &token);
-    let mut lost = keep(&mut host, answer.clone()).await;
+    let completion = completion(&turn, &token);
+    let mut lost = keep(&mut host, completion.clone()).await;
     add(&mut client, "a", raised("a")).await.expect("raised");
     let events = new_messages(&mut lost).await;
-    let mut again = keep(&mut host, answer).await;
+    let mut again = keep(&mut host, completion).await;
     assert_eq!(next(&mut lost).await, None);
     assert_eq!(new_messages(&mut again).await, events);
     // A completion without a session is the last one.
@@ -101,14 +97,14 @@ async fn a_repeated_completion_gets_the_same_events_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_session_has_not_answered_is_offered_again_when_it_lets_go() {
+async fn what_a_session_has_not_completed_is_offered_again_when_it_lets_go() {
     let node = node().await;
     let mut client = node.backend();
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     for (name, lets_go) in [("a", true), ("b", false)] {
         let (turn, token) = host.turn().await;
-        let mut session = keep(&mut host, answer(&turn, &token)).await;
+        let mut session = keep(&mut host, completion(&turn, &token)).await;
         add(&mut client, "a", raised(name)).await.expect("raised");
         let events = new_messages(&mut session).await;
         if lets_go {
@@ -123,21 +119,21 @@ async fn what_a_session_has_not_answered_is_offered_again_when_it_lets_go() {
         assert_eq!(next(&mut session).await, None);
         let (turn, token) = host.turn().await;
         assert_eq!(turn.new_events, events);
-        host.complete(answer(&turn, &token)).await;
+        host.complete(completion(&turn, &token)).await;
         add(&mut client, "a", raised("next")).await.expect("raised");
     }
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_that_goes_ends_its_session_with_the_next_answer() {
+async fn a_worker_that_goes_ends_its_session_with_the_next_completion() {
     let (node, neighbour) = Node::start_beside(Config::default()).await;
     for (id, client) in [("here", node.backend()), ("there", neighbour.backend())] {
         let mut host = Host::named(client.clone(), id).await;
         let mut client = client;
         create(&mut client, id).await;
         let (turn, token) = host.turn().await;
-        let mut first = keep(&mut host, answer(&turn, &token)).await;
+        let mut first = keep(&mut host, completion(&turn, &token)).await;
         add(&mut client, id, raised("a")).await.expect("raised");
         let events = new_messages(&mut first).await;
         assert!(drain(&mut client, id).await);

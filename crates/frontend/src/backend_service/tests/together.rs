@@ -10,12 +10,12 @@ async fn an_instance_stays_with_its_kind_of_worker_while_there_is_one() {
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    host.complete(answer(&turn, &token)).await;
+    host.complete(completion(&turn, &token)).await;
     let mut worker = Worker::connect(node.client()).await;
     for _ in 0..5 {
         add(&mut client, "a", raised("Go")).await.expect("raised");
         let (turn, token) = host.turn().await;
-        host.complete(answer(&turn, &token)).await;
+        host.complete(completion(&turn, &token)).await;
     }
     drop(host);
     add(&mut client, "a", raised("Go")).await.expect("raised");
@@ -42,7 +42,7 @@ async fn a_history_numbers_its_start_as_each_kind_of_client_expects() {
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    host.complete(answer(&turn, &token)).await;
+    host.complete(completion(&turn, &token)).await;
 
     let request = |for_work_item_processing| StreamInstanceHistoryRequest {
         instance_id: "a".to_owned(),

@@ -49,7 +49,7 @@ async fn trap_89_a_turn_is_opened_by_its_client_and_kept_word_for_word() {
             started.event_type,
             Some(EventType::ExecutionStarted(_))
         ));
-        let mut first = answer(&turn, &token);
+        let mut first = completion(&turn, &token);
         first.new_history.push(scheduled(0, "Charge"));
         first.new_tasks.push(scheduled(0, "Charge"));
         let expected = first.new_history.clone();
@@ -79,7 +79,7 @@ async fn trap_89_a_turn_is_opened_by_its_client_and_kept_word_for_word() {
             turn.new_events[0].event_type,
             Some(EventType::TaskCompleted(_))
         ));
-        host.complete(ending(answer(&turn, &token))).await;
+        host.complete(ending(completion(&turn, &token))).await;
         let ended = client.wait_for_instance(WaitForInstanceRequest {
             instance_id: id.to_owned(),
             get_inputs_and_outputs: true,
@@ -93,14 +93,14 @@ async fn trap_89_a_turn_is_opened_by_its_client_and_kept_word_for_word() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[expect(deprecated, reason = "clients may still answer in parts")]
+#[expect(deprecated, reason = "clients may still send completions in parts")]
 async fn parts_are_committed_as_one() {
     let node = node().await;
     let mut client = node.backend();
     let mut host = Host::connect(node.backend()).await;
     create(&mut client, "a").await;
     let (turn, token) = host.turn().await;
-    let mut whole = answer(&turn, &token);
+    let mut whole = completion(&turn, &token);
     whole.new_history.push(scheduled(0, "Charge"));
     let expected = whole.new_history.clone();
     let later = whole.new_history.split_off(1);
@@ -142,8 +142,8 @@ fn sent(target: &str, event_type: EventType) -> OrchestratorMessage {
     }
 }
 
-fn large_task(answer: &mut TurnCompletion) {
-    answer.new_tasks.push(event(
+fn large_task(completion: &mut TurnCompletion) {
+    completion.new_tasks.push(event(
         1,
         EventType::TaskScheduled(TaskScheduledEvent {
             name: "Charge".to_owned(),
@@ -153,34 +153,34 @@ fn large_task(answer: &mut TurnCompletion) {
     ));
 }
 
-fn large_child(answer: &mut TurnCompletion) {
+fn large_child(completion: &mut TurnCompletion) {
     let started = EventType::ExecutionStarted(ExecutionStartedEvent {
         name: "Child".to_owned(),
         input: too_large(),
         ..Default::default()
     });
-    answer.new_messages.push(sent("child", started));
+    completion.new_messages.push(sent("child", started));
 }
 
-fn event_to_an_entity(answer: &mut TurnCompletion) {
+fn event_to_an_entity(completion: &mut TurnCompletion) {
     let raised = EventType::EventRaised(EventRaisedEvent {
         name: "Paid".to_owned(),
         input: None,
     });
-    answer.new_messages.push(sent("@counter@a", raised));
+    completion.new_messages.push(sent("@counter@a", raised));
 }
 
-fn large_output(answer: &mut TurnCompletion) {
+fn large_output(completion: &mut TurnCompletion) {
     let completed = EventType::ExecutionCompleted(ExecutionCompletedEvent {
         orchestration_status: OrchestrationStatus::Completed as i32,
         result: too_large(),
         failure_details: None,
     });
-    answer.new_history.push(event(1, completed));
-    answer.runtime_status = OrchestrationStatus::Completed as i32;
+    completion.new_history.push(event(1, completed));
+    completion.runtime_status = OrchestrationStatus::Completed as i32;
 }
 
-fn large_next_input(answer: &mut TurnCompletion) {
+fn large_next_input(completion: &mut TurnCompletion) {
     let started = EventType::ExecutionStarted(ExecutionStartedEvent {
         name: "Order".to_owned(),
         input: too_large(),
@@ -190,12 +190,12 @@ fn large_next_input(answer: &mut TurnCompletion) {
         }),
         ..Default::default()
     });
-    answer.new_history = vec![event(-1, started)];
+    completion.new_history = vec![event(-1, started)];
 }
 
 /// If the call were rejected, the client would compute the same turn again and again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_answer_that_cannot_be_committed_fails_its_orchestration() {
+async fn a_completion_that_cannot_be_committed_fails_its_orchestration() {
     let node = Node::start(Config {
         limits: Limits::of_payload(PAYLOAD_BYTES_MAX),
         ..Config::default()
@@ -208,7 +208,7 @@ async fn an_answer_that_cannot_be_committed_fails_its_orchestration() {
         ("child", large_child, "event has 101 bytes"),
         (
             "status",
-            |answer| answer.custom_status = too_large(),
+            |completion| completion.custom_status = too_large(),
             "customStatus has 101 bytes",
         ),
         ("entity", event_to_an_entity, "not a message that an entity"),
@@ -222,9 +222,9 @@ async fn an_answer_that_cannot_be_committed_fails_its_orchestration() {
     for (id, spoil, reason) in cases {
         create(&mut client, id).await;
         let (turn, token) = host.turn().await;
-        let mut answer = answer(&turn, &token);
-        spoil(&mut answer);
-        host.complete(answer).await;
+        let mut completion = completion(&turn, &token);
+        spoil(&mut completion);
+        host.complete(completion).await;
         let failed = state(&mut client, id).await.expect("there");
         assert_eq!(
             failed.orchestration_status(),

@@ -10,8 +10,8 @@ use prost::Message;
 
 use super::*;
 
-fn answer(result: EntityBatchResult) -> BatchResponse {
-    batch_answer(result, &Limits::of_payload(8)).expect("valid")
+fn converted(result: EntityBatchResult) -> BatchResponse {
+    batch_response(result, &Limits::of_payload(8)).expect("valid")
 }
 
 fn success(result: Option<&str>) -> WireResult {
@@ -58,7 +58,7 @@ fn debug(value: &impl std::fmt::Debug) -> String {
 
 #[test]
 fn results_keep_their_order_and_absent_and_empty_apart() {
-    let got = answer(EntityBatchResult {
+    let got = converted(EntityBatchResult {
         results: vec![
             success(None),
             success(Some("")),
@@ -80,12 +80,12 @@ fn results_keep_their_order_and_absent_and_empty_apart() {
     assert_eq!(debug(&got.results), debug(&expected));
     assert_eq!(got.state.as_deref(), Some(&b""[..]));
     assert!(got.failure.is_none() && !got.requires_state);
-    assert!(answer(EntityBatchResult::default()).state.is_none());
+    assert!(converted(EntityBatchResult::default()).state.is_none());
 }
 
 #[test]
 fn a_worker_can_say_that_it_could_do_nothing() {
-    let got = answer(EntityBatchResult {
+    let got = converted(EntityBatchResult {
         failure_details: Some(details("Broken")),
         requires_state: true,
         ..Default::default()
@@ -122,7 +122,7 @@ fn actions_arrive_whole_and_in_order() {
         tags: tags.clone(),
         ..Default::default()
     };
-    let got = answer(EntityBatchResult {
+    let got = converted(EntityBatchResult {
         actions: vec![
             action(OperationActionType::StartNewOrchestration(start)),
             action(OperationActionType::SendSignal(signal)),
@@ -155,7 +155,7 @@ fn actions_arrive_whole_and_in_order() {
 
 #[test]
 fn a_result_that_cannot_be_kept_fails_its_operation_alone() {
-    let got = answer(EntityBatchResult {
+    let got = converted(EntityBatchResult {
         results: vec![
             success(Some("123456789")),
             WireResult { result_type: None },
@@ -265,7 +265,7 @@ fn other_invalid_parts_reject_the_completion() {
             entity_state,
             ..Default::default()
         };
-        let rejection = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let rejection = batch_response(result, &Limits::of_payload(8)).expect_err("rejected");
         let text = decoded(&failure(&rejection)).error_message;
         assert!(text.contains(expected), "{text}");
     }
@@ -279,7 +279,7 @@ fn only_the_rejection_of_a_payload_has_the_cause_for_that() {
             entity_state: Some(entity_state.into()),
             ..Default::default()
         };
-        let rejection = batch_answer(result, &Limits::of_payload(8)).expect_err("refused");
+        let rejection = batch_response(result, &Limits::of_payload(8)).expect_err("rejected");
         let details = decoded(&failure(&rejection));
         assert_eq!(details.error_type, "InvalidEntityAnswer");
         details.inner_failure.map(|it| it.error_type)

@@ -13,7 +13,7 @@ const NOW: Timestamp = Timestamp {
 };
 
 fn respond(response: OrchestratorResponse) -> TurnResponse {
-    answer(response, NOW, &Limits::of_payload(8))
+    turn_response(response, NOW, &Limits::of_payload(8))
 }
 
 fn act(kind: OrchestratorActionType) -> Action {
@@ -21,11 +21,11 @@ fn act(kind: OrchestratorActionType) -> Action {
         id: 4,
         orchestrator_action_type: Some(kind),
     };
-    let mut answer = respond(OrchestratorResponse {
+    let mut completion = respond(OrchestratorResponse {
         actions: vec![action],
         ..Default::default()
     });
-    let decided = answer.actions.pop().expect("one action");
+    let decided = completion.actions.pop().expect("one action");
     assert_eq!(decided.id, 4);
     decided.action
 }
@@ -33,7 +33,7 @@ fn act(kind: OrchestratorActionType) -> Action {
 fn rejection(kind: OrchestratorActionType) -> String {
     match act(kind) {
         Action::Rejected(reason) => reason,
-        action => panic!("not refused: {action:?}"),
+        action => panic!("not rejected: {action:?}"),
     }
 }
 
@@ -483,12 +483,12 @@ fn what_cannot_be_done_fails_the_orchestration_with_the_reason() {
 fn an_action_without_a_known_type_is_rejected() {
     // Field 12 is an action that this server does not know.
     let action = OrchestratorAction::decode(&[8, 3, 0x62, 0][..]).expect("decodes");
-    let answer = respond(OrchestratorResponse {
+    let completion = respond(OrchestratorResponse {
         actions: vec![action],
         ..Default::default()
     });
     assert!(matches!(
-        &answer.actions[..],
+        &completion.actions[..],
         [Decided {
             id: 3,
             action: Action::Rejected(_)
@@ -497,10 +497,10 @@ fn an_action_without_a_known_type_is_rejected() {
 }
 
 #[test]
-fn the_count_of_events_counts_only_in_a_whole_answer_or_its_first_part() {
+fn the_count_of_events_counts_only_in_a_whole_completion_or_its_first_part() {
     #[expect(
         deprecated,
-        reason = "the .NET and Java SDKs still send answers in parts"
+        reason = "the .NET and Java SDKs still send completions in parts"
     )]
     let count = |num_events_processed, chunk_index| {
         let response = OrchestratorResponse {
@@ -556,7 +556,7 @@ fn custom_status_and_trace_are_taken_over_and_too_large_a_status_is_rejected() {
 }
 
 #[test]
-fn an_answer_that_does_too_much_is_rejected_as_a_whole() {
+fn a_completion_that_does_too_much_is_rejected_as_a_whole() {
     let limits = Limits {
         actions: 3,
         ..Limits::default()

@@ -31,7 +31,7 @@ async fn entity(client: &mut Client, id: &str, include_state: bool) -> Option<En
     let response = client
         .get_entity(request)
         .await
-        .expect("answered")
+        .expect("a response")
         .into_inner();
     assert_eq!(response.exists, response.entity.is_some());
     response.entity
@@ -45,7 +45,7 @@ async fn with_transient(client: &mut Client, prefix: &str) -> Vec<EntityMetadata
         ..Default::default()
     };
     let request = QueryEntitiesRequest { query: Some(query) };
-    let page = client.query_entities(request).await.expect("answered");
+    let page = client.query_entities(request).await.expect("a response");
     page.into_inner().entities
 }
 
@@ -184,7 +184,7 @@ async fn entities_are_found_by_prefix_page_by_page_and_purged() {
         let page = client
             .query_entities(request)
             .await
-            .expect("answered")
+            .expect("a response")
             .into_inner();
         sizes.push(page.entities.len());
         found.extend(page.entities);
@@ -212,7 +212,7 @@ async fn entities_are_found_by_prefix_page_by_page_and_purged() {
         let purged = client
             .purge_instances(request)
             .await
-            .expect("answered")
+            .expect("a response")
             .into_inner();
         assert_eq!(purged.deleted_instance_count, expected);
     }
@@ -229,7 +229,7 @@ async fn a_sweep_has_nothing_to_do() {
         ..Default::default()
     };
     let swept = node.client().clean_entity_storage(request).await;
-    let swept = swept.expect("answered").into_inner();
+    let swept = swept.expect("a response").into_inner();
     assert_eq!(swept, CleanEntityStorageResponse::default());
     node.stop().await;
 }

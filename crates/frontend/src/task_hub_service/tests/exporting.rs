@@ -60,7 +60,7 @@ impl Export {
                 ..Default::default()
             };
             let page = self.client.list_instance_ids(request).await;
-            let page = page.expect("answered").into_inner();
+            let page = page.expect("a response").into_inner();
             if page.instance_ids.is_empty() {
                 return ids;
             }

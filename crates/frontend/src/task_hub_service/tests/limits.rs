@@ -28,12 +28,12 @@ async fn an_orchestration_that_does_too_much_at_once_fails_and_says_so() {
     let node = node().await;
     let mut client = node.client();
     let mut worker = Worker::connect(client.clone()).await;
-    let answers = [
+    let completions = [
         ("whole", vec![children(0..4)]),
         ("in parts", vec![children(0..2), children(2..4)]),
         ("still too long", vec![children(0..5), Vec::new()]),
     ];
-    for (id, parts) in answers {
+    for (id, parts) in completions {
         start(&mut client, id).await;
         worker.turn_in_parts(parts).await;
         let ended = state(&mut client, id).await.expect("it is kept");

@@ -45,7 +45,7 @@ async fn state(client: &mut Client, id: &str) -> Option<OrchestrationState> {
         instance_id: id.to_owned(),
         get_inputs_and_outputs: true,
     };
-    let response = client.get_instance(request).await.expect("answered");
+    let response = client.get_instance(request).await.expect("a response");
     response.into_inner().orchestration_state
 }
 

@@ -46,7 +46,7 @@ async fn one_is_purged_once_it_has_ended() {
     let mut client = node.client();
     start(&mut client, "a").await;
     assert_eq!(
-        purge(&mut client, one("a")).await.expect("answered"),
+        purge(&mut client, one("a")).await.expect("a response"),
         complete(0)
     );
     let insisting = PurgeInstancesRequest {
@@ -62,12 +62,12 @@ async fn one_is_purged_once_it_has_ended() {
 
     terminate(&mut client, "a").await;
     assert_eq!(
-        purge(&mut client, one("a")).await.expect("answered"),
+        purge(&mut client, one("a")).await.expect("a response"),
         complete(1)
     );
     assert_eq!(status(&mut client, "a").await, None);
     assert_eq!(
-        purge(&mut client, one("a")).await.expect("answered"),
+        purge(&mut client, one("a")).await.expect("a response"),
         complete(0)
     );
     node.stop().await;
@@ -90,7 +90,7 @@ async fn a_batch_leaves_the_live_ones() {
         ..Default::default()
     };
     assert_eq!(
-        purge(&mut client, batch).await.expect("answered"),
+        purge(&mut client, batch).await.expect("a response"),
         complete(2)
     );
     assert_eq!(
@@ -114,10 +114,10 @@ async fn a_filter_takes_all_that_match_however_many() {
         reason: Some("enough".to_owned()),
     };
     let left = client.skip_graceful_orchestration_terminations(batch).await;
-    let left = left.expect("answered").into_inner();
+    let left = left.expect("a response").into_inner();
     assert!(left.unterminated_instance_ids.is_empty(), "{left:?}");
     assert_eq!(
-        purge(&mut client, all_ended()).await.expect("answered"),
+        purge(&mut client, all_ended()).await.expect("a response"),
         complete(299)
     );
     assert_eq!(status(&mut client, "0").await, None);
@@ -149,7 +149,9 @@ async fn a_purge_without_time_says_that_it_is_not_complete() {
     let mut deleted = 0;
     // Each call deletes at least one instance.
     for _ in 0..2 {
-        let purged = purge(&mut client, hurried.clone()).await.expect("answered");
+        let purged = purge(&mut client, hurried.clone())
+            .await
+            .expect("a response");
         assert_eq!(purged.is_complete, Some(false), "{purged:?}");
         deleted += purged.deleted_instance_count;
     }
@@ -198,7 +200,7 @@ async fn a_tree_is_purged_as_a_whole_once_all_of_it_has_ended() {
     let mut client = family(&node).await;
     for (request, count) in [(one("parent"), 0), (all_ended(), 2)] {
         let purged = purge(&mut client, with_descendants(request)).await;
-        assert_eq!(purged.expect("answered"), complete(count));
+        assert_eq!(purged.expect("a response"), complete(count));
         for id in ["parent", "live"] {
             assert!(status(&mut client, id).await.is_some(), "{id}");
         }
@@ -222,7 +224,7 @@ async fn a_tree_is_purged_as_a_whole_once_all_of_it_has_ended() {
     let left = client.skip_graceful_orchestration_terminations(at_once);
     left.await.expect("ended");
     assert_eq!(
-        purge(&mut client, insisting).await.expect("answered"),
+        purge(&mut client, insisting).await.expect("a response"),
         complete(2),
         "the parent, and the child that has ended since"
     );
@@ -235,7 +237,7 @@ async fn children_stay_unless_they_are_meant() {
     let node = Node::start(Config::default()).await;
     let mut client = family(&node).await;
     assert_eq!(
-        purge(&mut client, one("parent")).await.expect("answered"),
+        purge(&mut client, one("parent")).await.expect("a response"),
         complete(1)
     );
     let done = Some(OrchestrationStatus::Completed);
@@ -244,7 +246,7 @@ async fn children_stay_unless_they_are_meant() {
     assert_eq!(
         purge(&mut client, with_descendants(all_ended()))
             .await
-            .expect("answered"),
+            .expect("a response"),
         complete(2)
     );
     node.stop().await;
@@ -274,7 +276,7 @@ async fn a_child_whose_termination_is_on_its_way_is_waited_for() {
         async move { purge(&mut client, request).await }
     });
     worker.turn(|_| vec![terminates()]).await;
-    let purged = purging.await.expect("no panic").expect("answered");
+    let purged = purging.await.expect("no panic").expect("a response");
     assert_eq!(purged, complete(2));
     node.stop().await;
 }
@@ -295,7 +297,7 @@ async fn the_response_names_instances_that_were_not_ended() {
     };
     let left = client.skip_graceful_orchestration_terminations(batch).await;
     let left = left
-        .expect("answered")
+        .expect("a response")
         .into_inner()
         .unterminated_instance_ids;
     assert_eq!(left, ["missing", "a", "@counter@x", ""]);

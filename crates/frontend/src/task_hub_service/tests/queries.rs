@@ -28,7 +28,7 @@ async fn page(
     let page = client
         .query_instances(query)
         .await
-        .expect("answered")
+        .expect("a response")
         .into_inner();
     (page.orchestration_state, page.continuation_token)
 }
@@ -37,7 +37,7 @@ fn ids(states: &[OrchestrationState]) -> BTreeSet<String> {
     states.iter().map(|it| it.instance_id.clone()).collect()
 }
 
-fn place(state: &OrchestrationState) -> (i64, i32, String) {
+fn position(state: &OrchestrationState) -> (i64, i32, String) {
     let created = state.created_timestamp.expect("always");
     (created.seconds, created.nanos, state.instance_id.clone())
 }
@@ -64,7 +64,7 @@ async fn pages_are_full_up_to_the_last_which_has_no_token() {
     }
     assert_eq!(sizes, [5, 5, 5, 5, 1]);
     assert_eq!(ids(&all).len(), 21);
-    assert!(all.is_sorted_by_key(place), "{all:?}");
+    assert!(all.is_sorted_by_key(position), "{all:?}");
     node.stop().await;
 }
 
@@ -78,7 +78,7 @@ async fn a_page_may_take_several_looks_at_each_partition() {
     };
     let (states, token) = page(&mut client, query(89)).await;
     assert_eq!((ids(&states).len(), token.is_some()), (89, true));
-    assert!(states.is_sorted_by_key(place));
+    assert!(states.is_sorted_by_key(position));
     for size in [90, 1000] {
         let (states, token) = page(&mut client, query(size)).await;
         assert_eq!((ids(&states).len(), token), (90, None));
@@ -199,7 +199,7 @@ async fn ended_instances_are_listed_page_by_page() {
             last_instance_key: Some(after),
             ..Default::default()
         };
-        let page = client.list_instance_ids(request).await.expect("answered");
+        let page = client.list_instance_ids(request).await.expect("a response");
         let page = page.into_inner();
         sizes.push(page.instance_ids.len());
         all.extend(page.instance_ids);

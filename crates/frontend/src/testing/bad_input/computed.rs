@@ -1,4 +1,4 @@
-//! Bad input from clients that compute turns: events in the wrong place, and events with invalid parts.
+//! Bad input from clients that compute turns: events in the wrong position, and events with invalid parts.
 
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{

@@ -110,7 +110,7 @@ fn by_hand(world: &World, row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
             with("instanceBatch.instanceIds", Value::text("")),
         );
     }
-    if *row == fields::ANSWER_ID || *row == fields::PART_TOKEN {
+    if *row == fields::COMPLETION_ID || *row == fields::PART_TOKEN {
         return without_token(row, rule, rpc);
     }
     if *row == fields::BATCH_RESULT && *rule == rules::RESULT_UNKNOWN {
@@ -177,7 +177,7 @@ fn by_hand(world: &World, row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
         let flag = put(&way(rpc, "isOrchestration"), &Value::Number(1));
         return named("pending", [text("instanceId", LIVE), flag].concat());
     }
-    of_an_answer(row, rule, rpc)
+    of_a_completion(row, rule, rpc)
 }
 
 /// Returns messages with lists that are too long.
@@ -294,16 +294,16 @@ fn tokens(world: &World, row: &Row, rpc: Rpc) -> Vec<(String, String)> {
         ("with more behind it", format!("{own}A")),
         ("padded", format!("{own}=")),
     ];
-    for place in [0, own.len() / 2, own.len() - 2] {
-        let other = if own.as_bytes()[place] == b'A' {
+    for index in [0, own.len() / 2, own.len() - 2] {
+        let other = if own.as_bytes()[index] == b'A' {
             "B"
         } else {
             "A"
         };
         let mut changed = own.clone();
-        changed.replace_range(place..=place, other);
+        changed.replace_range(index..=index, other);
         let what = ["begun otherwise", "changed inside", "changed near the end"];
-        let which = usize::from(place > 0) + usize::from(place == own.len() - 2);
+        let which = usize::from(index > 0) + usize::from(index == own.len() - 2);
         tokens.push((what[which], changed));
     }
     let listings = [&world.instances, &world.ended, &world.entities];
@@ -347,7 +347,7 @@ fn without_token(row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
 }
 
 /// Returns completions with parts that the server cannot carry out.
-fn of_an_answer(row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
+fn of_a_completion(row: &Row, rule: &Rule, rpc: Rpc) -> Vec<Named> {
     let with = |value: Value| [good(rpc), put(&way(rpc, row.field), &value)].concat();
     let named = |what: &str, value: Value| vec![(what.to_owned(), with(value))];
     if [

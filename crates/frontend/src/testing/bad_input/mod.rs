@@ -51,15 +51,15 @@ enum Expected {
 
 impl Expected {
     /// Describes how the result differs from the expected one; `None` if it does not.
-    fn difference(&self, answered: &CallResponse) -> Option<String> {
+    fn difference(&self, response: &CallResponse) -> Option<String> {
         let fits = match self {
-            Self::Rejected(code, parts) => answered.status.as_ref().is_some_and(|status| {
+            Self::Rejected(code, parts) => response.status.as_ref().is_some_and(|status| {
                 status.code() == *code && parts.iter().all(|part| status.message().contains(part))
             }),
-            Self::Fine => answered.code() == Some(Code::Ok),
-            Self::Http(status) => answered.http == *status,
+            Self::Fine => response.code() == Some(Code::Ok),
+            Self::Http(status) => response.http == *status,
         };
-        (!fits).then(|| format!("expected {self:?}, got {answered:?}"))
+        (!fits).then(|| format!("expected {self:?}, got {response:?}"))
     }
 }
 
@@ -85,8 +85,8 @@ async fn bad_input_is_rejected_changes_nothing_and_costs_no_connection() {
     let mut failures = Vec::new();
     let mut before = node.state();
     for case in cases {
-        let answered = connection.send(case.request).await;
-        if let Some(difference) = case.expected.difference(&answered) {
+        let response = connection.send(case.request).await;
+        if let Some(difference) = case.expected.difference(&response) {
             failures.push(format!("{}: {difference}", case.name));
         }
         if !is_alive(&connection).await {
@@ -123,7 +123,7 @@ async fn the_requests_that_are_spoilt_are_good_ones() {
     let connection = node.connect().await;
     let _world = World::make(&connection).await;
     for rpc in Rpc::ALL {
-        let answered = connection.call(*rpc, &requests::good(*rpc)).await;
+        let response = connection.call(*rpc, &requests::good(*rpc)).await;
         let expected = match rpc {
             // The instance has not failed.
             Rpc::RewindInstance => Code::FailedPrecondition,
@@ -136,7 +136,7 @@ async fn the_requests_that_are_spoilt_are_good_ones() {
             | Rpc::CompleteEntityWorkItemWithExtendedSession => Code::NotFound,
             _ => Code::Ok,
         };
-        assert_eq!(answered.code(), Some(expected), "{rpc:?}: {answered:?}");
+        assert_eq!(response.code(), Some(expected), "{rpc:?}: {response:?}");
     }
     node.stop().await;
 }

@@ -176,9 +176,9 @@ async fn tell(connection: &Connection, hub: &str, rpc: Rpc, message: &impl Messa
     let mut request = request(rpc, framed(&message.encode_to_vec()));
     let name = hub.parse().expect("a header value");
     request.headers_mut().insert("taskhub", name);
-    let answered = connection.send(request).await;
-    assert_eq!(answered.code(), Some(Code::Ok), "{rpc:?}: {answered:?}");
-    answered.message.expect("an answer").to_vec()
+    let response = connection.send(request).await;
+    assert_eq!(response.code(), Some(Code::Ok), "{rpc:?}: {response:?}");
+    response.message.expect("a response").to_vec()
 }
 
 async fn ask<A: Message + Default>(
@@ -187,6 +187,6 @@ async fn ask<A: Message + Default>(
     rpc: Rpc,
     message: &impl Message,
 ) -> A {
-    let answer = tell(connection, hub, rpc, message).await;
-    A::decode(answer.as_slice()).expect("an answer")
+    let body = tell(connection, hub, rpc, message).await;
+    A::decode(body.as_slice()).expect("a response")
 }

@@ -46,7 +46,7 @@ fn files(dir: &tempfile::TempDir, authority: &Authority, node: u64) -> Security 
 }
 
 #[tokio::test]
-async fn calls_are_answered_before_there_are_links_and_beside_them() {
+async fn calls_are_served_before_there_are_links_and_beside_them() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = authority();
     let book = AddressBook::default();

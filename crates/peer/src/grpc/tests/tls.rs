@@ -302,7 +302,7 @@ fn a_key_with_a_passphrase_is_rejected_with_the_remedy() {
         crate::private_key(path, traditional.as_bytes()).map(drop),
         crate::certificates(path, with_certificate.as_bytes()).map(drop),
     ] {
-        let error = error.expect_err("refused").to_string();
+        let error = error.expect_err("rejected").to_string();
         assert!(
             error.contains("server.key is encrypted") && error.contains("openssl pkey"),
             "{error}"

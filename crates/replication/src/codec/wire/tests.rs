@@ -44,8 +44,8 @@ fn there_and_back(body: request::Body) -> Call {
     arrived.call.expect("valid")
 }
 
-fn answered(body: answer::Body) -> answer::Body {
-    let (number, body) = decode_answer(encode_answer(9, body)).expect("valid");
+fn response_round_trip(body: answer::Body) -> answer::Body {
+    let (number, body) = decode_response(encode_response(9, body)).expect("valid");
     assert_eq!(number, 9);
     body
 }
@@ -67,21 +67,21 @@ proptest! {
     }
 
     #[test]
-    fn answers_to_appends_come_back(higher in votes(), previous in option::of(log_ids())) {
+    fn responses_to_appends_come_back(higher in votes(), previous in option::of(log_ids())) {
         for sent in [
             AppendOutcome::Success,
             AppendOutcome::Conflict,
             AppendOutcome::HigherVote(higher),
         ] {
-            let answer::Body::Append(arrived) = answered(append_answer(previous.as_ref(), &sent)) else {
-                panic!("not an answer to an append")
+            let answer::Body::Append(arrived) = response_round_trip(append_response_message(previous.as_ref(), &sent)) else {
+                panic!("not a response to an append")
             };
             prop_assert_eq!(append_response(&arrived).expect("valid"), sent);
         }
     }
 
     #[test]
-    fn requests_for_votes_and_their_answers_come_back(
+    fn requests_for_votes_and_their_responses_come_back(
         vote in votes(),
         last in option::of(log_ids()),
         flag in any::<bool>(),
@@ -98,14 +98,14 @@ proptest! {
         prop_assert_eq!(&arrived, &sent);
 
         let sent = VoteResponse::new(vote, last, flag);
-        let answer::Body::Vote(arrived) = answered(answer::Body::Vote(vote_answer(&sent))) else {
-            panic!("not an answer to a vote")
+        let answer::Body::Vote(arrived) = response_round_trip(answer::Body::Vote(vote_response_message(&sent))) else {
+            panic!("not a response to a vote")
         };
         prop_assert_eq!(vote_response(&arrived).expect("valid"), sent);
     }
 
     #[test]
-    fn transfers_and_their_answers_come_back(
+    fn transfers_and_their_responses_come_back(
         vote in votes(),
         actual in votes(),
         node in any::<u64>(),
@@ -122,8 +122,8 @@ proptest! {
             Err(TransferLeaderError::VoteChanged { expected: vote, actual }),
             Err(TransferLeaderError::LogNotFlushed { expected: last, actual: flushed }),
         ] {
-            let answer::Body::TransferLeader(arrived) = answered(transfer_answer(&response)) else {
-                panic!("not an answer to a transfer")
+            let answer::Body::TransferLeader(arrived) = response_round_trip(transfer_response_message(&response)) else {
+                panic!("not a response to a transfer")
             };
             prop_assert_eq!(transfer_response(&sent, &arrived).expect("valid"), response);
         }
@@ -162,9 +162,9 @@ proptest! {
             SnapshotPart::Chunk(arrived) => prop_assert_eq!(arrived, chunk),
             other => panic!("{other:?} is no chunk"),
         }
-        let stands = decode_snapshot_answer(encode_snapshot_answer(Ok(&vote))).expect("valid");
+        let stands = decode_snapshot_response(encode_snapshot_response(Ok(&vote))).expect("valid");
         prop_assert_eq!(stands, Ok(vote));
-        let rejected = decode_snapshot_answer(encode_snapshot_answer(Err("no".to_owned()))).expect("valid");
+        let rejected = decode_snapshot_response(encode_snapshot_response(Err("no".to_owned()))).expect("valid");
         prop_assert_eq!(rejected, Err("no".to_owned()));
     }
 
@@ -172,9 +172,9 @@ proptest! {
     fn any_bytes_are_understood_or_rejected(bytes in collection::vec(any::<u8>(), 0..200)) {
         let bytes = Bytes::from(bytes);
         let _ = decode_request(bytes.clone());
-        let _ = decode_answer(bytes.clone());
+        let _ = decode_response(bytes.clone());
         let _ = decode_snapshot_part(bytes.clone());
-        let _ = decode_snapshot_answer(bytes);
+        let _ = decode_snapshot_response(bytes);
     }
 
     #[test]
@@ -192,7 +192,7 @@ proptest! {
 }
 
 #[test]
-fn entries_out_of_place_are_rejected() {
+fn entries_at_the_wrong_index_are_rejected() {
     let entry = |index| {
         let payload = crate::types::EntryPayload::Blank;
         Entry::new(LogId::new_term_index(1, index), payload)

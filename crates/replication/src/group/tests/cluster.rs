@@ -601,7 +601,7 @@ async fn survives(size: u64, seed: u64) -> usize {
         match result {
             Ok(_) => assert_eq!(times, 1, "{commands:?} was acknowledged"),
             Err(ProposeError::Unknown) => assert!(times <= 1, "{commands:?}"),
-            Err(error) => assert_eq!(times, 0, "{commands:?} was refused: {error}"),
+            Err(error) => assert_eq!(times, 0, "{commands:?} was rejected: {error}"),
         }
         acknowledged += usize::from(result.is_ok());
     }

@@ -1,11 +1,11 @@
 //! Appends to a replica's log with many requests in flight.
 //!
-//! Requests are sent as fast as the group's window allows, and answers are processed as they arrive. A request with
-//! many bytes is sent in parts, each an append request of its own. Its answer is that of the last part, or of the first
+//! Requests are sent as fast as the group's window allows, and responses are processed as they arrive. A request with
+//! many bytes is sent in parts, each an append request of its own. Its response is that of the last part, or of the first
 //! part that failed.
 //!
 //! A request that only says how far entries are committed waits a moment for the next entries, which carry the same
-//! information. A busy group would otherwise send twice as many messages. One answer then serves for both.
+//! information. A busy group would otherwise send twice as many messages. One response then serves for both.
 
 use std::{future::ready, mem, sync::Arc, time::Duration};
 
@@ -34,7 +34,7 @@ use crate::{
     types::{Content, Entry, EntryPayload, LogId, TypeConfig},
 };
 
-/// Maximum number of sent requests whose answers have not been processed. The group's window normally limits them
+/// Maximum number of sent requests whose responses have not been processed. The group's window normally limits them
 /// earlier.
 const PIPELINE: usize = 256;
 
@@ -57,7 +57,7 @@ pub(super) struct Limits {
 
 type Result<T> = std::result::Result<T, RPCError<TypeConfig>>;
 
-/// Sends requests until there are no more. The answers end with the first one that is not a success.
+/// Sends requests until there are no more. The responses end with the first one that is not a success.
 pub(super) fn pipeline<'a>(
     session: Arc<RpcSession>,
     group: GroupId,
@@ -76,7 +76,7 @@ pub(super) fn pipeline<'a>(
     // Yields only the error that ends it, if any.
     let pump = stream::once(pump.run(requests)).filter_map(|ended| ready(ended.err().map(Err)));
     let both: BoxStream<'a, Result<AppendResult<TypeConfig>>> =
-        Box::pin(stream::select(answers(waiting), pump));
+        Box::pin(stream::select(responses(waiting), pump));
     let until_failure = both.scan(false, |over, response| {
         let last = mem::replace(over, !matches!(response, Ok(Ok(_))));
         ready((!last).then_some(response))
@@ -90,7 +90,7 @@ struct Pump {
     group: GroupId,
     limits: Limits,
     sent: mpsc::Sender<Sent>,
-    /// Deadline of the newest request. It never moves back, because requests are answered in order.
+    /// Deadline of the newest request. It never moves back, because responses arrive in order.
     latest: Instant,
     /// Whether this stream has carried entries, so that more may follow. Heartbeats have streams of their own.
     carries_entries: bool,
@@ -109,9 +109,9 @@ struct Sent {
     deadline: Instant,
     previous: Option<LogId>,
     last: Option<LogId>,
-    /// Whether this is the last part, whose answer is that of the request.
+    /// Whether this is the last part, whose response is that of the request.
     ends_request: bool,
-    /// Number of earlier requests without entries that have the same answer.
+    /// Number of earlier requests without entries that have the same response.
     held: usize,
 }
 
@@ -141,7 +141,7 @@ impl Pump {
         }
     }
 
-    /// Sends a request in as many parts as it takes. Returns whether the answers are still wanted.
+    /// Sends a request in as many parts as it takes. Returns whether the responses are still wanted.
     async fn send_whole(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -192,7 +192,7 @@ impl Pump {
 }
 
 /// Returns one response for each request.
-fn answers<'a>(waiting: mpsc::Receiver<Sent>) -> BoxStream<'a, Result<AppendResult<TypeConfig>>> {
+fn responses<'a>(waiting: mpsc::Receiver<Sent>) -> BoxStream<'a, Result<AppendResult<TypeConfig>>> {
     let responses = stream::unfold(waiting, |mut waiting| async {
         let sent = waiting.recv().await?;
         let (ends_request, held, previous) = (sent.ends_request, sent.held, sent.previous);
@@ -212,10 +212,10 @@ impl Sent {
         let reply = reply
             .map_err(|_| unreachable("no answer in time"))?
             .map_err(unreachable)?;
-        let answer::Body::Append(answer) = reply else {
+        let answer::Body::Append(response) = reply else {
             return Err(unexpected(&reply));
         };
-        match wire::append_response(&answer).map_err(unreachable)? {
+        match wire::append_response(&response).map_err(unreachable)? {
             AppendOutcome::Success => Ok(Ok(self.last)),
             AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
             AppendOutcome::Conflict => match self.previous {

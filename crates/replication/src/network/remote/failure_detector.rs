@@ -21,7 +21,7 @@ pub(super) const SILENT: u64 = 5;
 /// Ticks without a frame after which the links with a node are given up.
 const GONE: u64 = 2 * SILENT;
 
-/// Ticks without a frame after which a node is asked for one. Later than a suspicion, which the answer would end.
+/// Ticks without a frame after which a node is asked for one. Later than a suspicion, which the response would end.
 const PROBED: u64 = SILENT + 2;
 
 /// Ticks for which a node must have been watched before it is asked. Most calls are over by then.
@@ -48,7 +48,7 @@ pub(super) struct PeerLiveness {
     incarnation: AtomicU64,
     /// The first and the last of the consecutive ticks in which the node was watched.
     watched: Mutex<Option<(u64, u64)>>,
-    /// The last tick in which the node has answered that its log is stalled.
+    /// The last tick in which the node has reported that its log is stalled.
     stalled: Mutex<Option<u64>>,
 }
 
@@ -59,7 +59,7 @@ pub(super) enum NodeLiveness {
     Wait,
     /// It is silent, perhaps only because it does not ping this node.
     Probe,
-    /// Its links have to be given up. This is the verdict of one tick only.
+    /// Its links have to be given up. This is the state in one tick only.
     Dead,
 }
 
@@ -126,7 +126,7 @@ impl FailureDetector {
         }
     }
 
-    /// Records that a node has answered a probe with a stalled log. Returns whether that is news.
+    /// Records that a node has responded to a probe with a stalled log. Returns whether that is news.
     pub(super) fn note_stalled(&self, node: NodeId) -> bool {
         let now = self.beat.load(Ordering::Relaxed);
         let before = self.of(node).stalled.lock().replace(now);
@@ -172,11 +172,11 @@ mod tests {
         use NodeLiveness::{Dead, Probe, Wait};
         let failure_detector = FailureDetector::default();
         let watch = |ticks| {
-            let verdicts = (0..ticks).map(|_| {
+            let states = (0..ticks).map(|_| {
                 failure_detector.beat();
                 failure_detector.watch(NODE)
             });
-            verdicts.collect::<Vec<_>>()
+            states.collect::<Vec<_>>()
         };
         watch(20);
         failure_detector.of(NODE).record_activity();

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   every tick                ping the nodes with which this one shares a vote, and leaders and their learners
-//!   an awaited node is silent probe it ─► no answer ─► give up its links
+//!   an awaited node is silent probe it ─► no response ─► give up its links
 //!   every fifth tick          send the heartbeats of all groups that are led here, so that they travel together
 //!   a leader is silent        ask the other voters ─► a majority does not hear it either ─► elect another leader
 //!   a majority is silent      accept no proposals as a leader until a majority is heard again
@@ -166,7 +166,7 @@ impl Shared {
         }
     }
 
-    /// Asks a node for a sign of life. Calls that wait for a node with a stalled log are ended, because they would get no answer.
+    /// Asks a node for a sign of life. Calls that wait for a node with a stalled log are ended, because they would get no response.
     async fn probe(self: Arc<Self>, node: NodeId) {
         if self.is_alive(node, node).await == Some(false)
             && self.failure_detector.note_stalled(node)
@@ -188,8 +188,8 @@ impl Shared {
             .filter(|node| *node != leader && *node != self.node)
             .collect();
         let asked = others.into_iter().map(|node| async move {
-            let hears = self.is_alive(node, leader).await;
-            (hears == Some(false)).then_some(node)
+            let is_alive = self.is_alive(node, leader).await;
+            (is_alive == Some(false)).then_some(node)
         });
         let agree: BTreeSet<NodeId> = asked
             .collect::<FuturesUnordered<_>>()
@@ -207,15 +207,16 @@ impl Shared {
         }
     }
 
-    /// Asks a node whether it hears from another one, or about itself whether its log works. Returns `None` if there is no answer in time.
+    /// Asks a node whether it receives frames from another one, or about itself whether its log works.
+    /// Returns `None` if there is no response in time.
     async fn is_alive(&self, node: NodeId, other: NodeId) -> Option<bool> {
         let deadline = Instant::now() + 2 * self.config.beat;
         let call = async {
             let session = self.dialogue(node).session(deadline).await.ok()?;
-            let body = wire::hears_message(other);
+            let body = wire::indirect_probe_message(other);
             let reply = session.send(wire::NO_GROUP, Window::Control, body).await;
             match reply.ok()?.await {
-                Ok(answer::Body::IndirectProbe(hears)) => Some(hears),
+                Ok(answer::Body::IndirectProbe(is_alive)) => Some(is_alive),
                 _ => None,
             }
         };

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   RemotePeer ─ append.rs, single requests     serve.rs: passes each request to its replica,
-//!       │                                                 returns the answers as they come
+//!       │                                                 returns the responses as they come
 //!   rpc_client.rs: one connection for each node              ▲
 //!       │  round_robin_queue.rs: groups in rotation          │
 //!       └────────── link of class raft ──────────────────────┘
@@ -55,7 +55,7 @@ use self::{
 };
 use super::{
     Attached, Attachment, Peer, Responses,
-    peer::{Answer, Requests, StateSnapshot},
+    peer::{Requests, ResponseFuture, StateSnapshot},
     unreachable,
 };
 use crate::{
@@ -90,7 +90,7 @@ pub struct RemoteConfig {
     /// Maximum size of one group's entries that a node has not acknowledged. The group waits when it is reached. 4 MiB
     /// by default.
     pub window_bytes: usize,
-    /// Maximum number of one group's requests with entries that a node has not answered. The group waits when it is
+    /// Maximum number of one group's requests with entries that are pending on a node. The group waits when it is
     /// reached. 64 by default.
     pub window_requests: usize,
     /// Size of one node's requests in progress at which no more are read from that node. 64 MiB by default.
@@ -98,7 +98,7 @@ pub struct RemoteConfig {
     /// Maximum rate at which snapshots are sent, to all receivers together. `None` means no limit. 64 MiB/s by default.
     pub snapshot_bytes_per_second: Option<NonZeroU64>,
     /// Silence after which the receiver gives up a snapshot. 30 s by default.
-    pub snapshot_patience: Duration,
+    pub snapshot_stall_timeout: Duration,
     /// Maximum number of snapshots that are received at the same time. Others are rejected, and their senders retry. 2
     /// by default.
     pub snapshots_max: usize,
@@ -117,7 +117,7 @@ impl Default for RemoteConfig {
             window_requests: 64,
             received_bytes_max: 64 << 20,
             snapshot_bytes_per_second: NonZeroU64::new(64 << 20),
-            snapshot_patience: Duration::from_secs(30),
+            snapshot_stall_timeout: Duration::from_secs(30),
             snapshots_max: 2,
             snapshot_thread: BlockingThread::Pool,
         }
@@ -181,7 +181,7 @@ impl Network {
                 replicas: shared.replicas.clone(),
                 failure_detector: shared.failure_detector.clone(),
             };
-            jobs.spawn(answer_requests(here, shared.config.clone(), requests));
+            jobs.spawn(serve_requests(here, shared.config.clone(), requests));
             let config = &shared.config;
             let beats = heartbeats::keep(Arc::downgrade(&shared), config.beat, config.beat_clock);
             jobs.spawn(beats);
@@ -203,7 +203,7 @@ impl Network {
     }
 }
 
-/// The parts of this node that answer requests of other nodes.
+/// The parts of this node that serve requests of other nodes.
 #[derive(Clone)]
 struct Here {
     node: NodeId,
@@ -211,8 +211,8 @@ struct Here {
     failure_detector: Arc<FailureDetector>,
 }
 
-/// Answers the requests of each node on its newest link.
-async fn answer_requests(here: Here, config: RemoteConfig, mut links: Incoming) {
+/// Serves the requests of each node on its newest link.
+async fn serve_requests(here: Here, config: RemoteConfig, mut links: Incoming) {
     let mut newest: BTreeMap<NodeId, AbortHandle> = BTreeMap::new();
     let mut serving = JoinSet::new();
     loop {
@@ -408,7 +408,7 @@ struct RemotePeer {
 }
 
 impl RemotePeer {
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     async fn call(&self, body: request::Body, timeout: Duration) -> Result<answer::Body, String> {
         let deadline = Instant::now() + timeout;
         let late = || format!("node {} has not answered in time", self.to);
@@ -417,8 +417,8 @@ impl RemotePeer {
             let reply = session.send(self.group, Window::Control, body).await?;
             reply.await
         };
-        let answered = tokio::time::timeout_at(deadline, call).await;
-        answered
+        let response = tokio::time::timeout_at(deadline, call).await;
+        response
             .map_err(|_| late())?
             .map_err(|lost| lost.to_string())
     }
@@ -427,11 +427,11 @@ impl RemotePeer {
         &self,
         body: request::Body,
         timeout: Duration,
-    ) -> Answer<'_, VoteResponse<TypeConfig>> {
+    ) -> ResponseFuture<'_, VoteResponse<TypeConfig>> {
         Box::pin(async move {
             match self.call(body, timeout).await.map_err(unreachable)? {
-                answer::Body::Vote(answer) | answer::Body::PreVote(answer) => {
-                    wire::vote_response(&answer).map_err(unreachable)
+                answer::Body::Vote(response) | answer::Body::PreVote(response) => {
+                    wire::vote_response(&response).map_err(unreachable)
                 }
                 other => Err(unexpected(&other)),
             }
@@ -439,16 +439,20 @@ impl RemotePeer {
     }
 }
 
-/// Returns the error for an answer that does not fit the request.
-fn unexpected(answer: &answer::Body) -> openraft::errors::RPCError<TypeConfig> {
-    match answer {
+/// Returns the error for a response that does not fit the request.
+fn unexpected(response: &answer::Body) -> openraft::errors::RPCError<TypeConfig> {
+    match response {
         answer::Body::Unanswered(reason) => unreachable(reason),
         _ => unreachable("the answer does not fit the request"),
     }
 }
 
 impl Peer for RemotePeer {
-    fn append(&mut self, requests: Requests, timeout: Duration) -> Answer<'_, Responses<'_>> {
+    fn append(
+        &mut self,
+        requests: Requests,
+        timeout: Duration,
+    ) -> ResponseFuture<'_, Responses<'_>> {
         Box::pin(async move {
             let deadline = Instant::now() + timeout;
             let session = self.dialogue.session(deadline).await.map_err(unreachable)?;
@@ -465,7 +469,7 @@ impl Peer for RemotePeer {
         &mut self,
         request: VoteRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, VoteResponse<TypeConfig>> {
+    ) -> ResponseFuture<'_, VoteResponse<TypeConfig>> {
         let message: proto::VoteCall = wire::vote_message_of(&request);
         self.ask_for_vote(request::Body::Vote(message), timeout)
     }
@@ -474,7 +478,7 @@ impl Peer for RemotePeer {
         &mut self,
         request: VoteRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, VoteResponse<TypeConfig>> {
+    ) -> ResponseFuture<'_, VoteResponse<TypeConfig>> {
         let message = wire::vote_message_of(&request);
         self.ask_for_vote(request::Body::PreVote(message), timeout)
     }
@@ -484,7 +488,7 @@ impl Peer for RemotePeer {
         vote: Vote,
         snapshot: StateSnapshot,
         timeout: Duration,
-    ) -> Answer<'_, SnapshotResponse<TypeConfig>> {
+    ) -> ResponseFuture<'_, SnapshotResponse<TypeConfig>> {
         Box::pin(async move {
             let sending = snapshot::Sending {
                 links: &*self.shared.links,
@@ -503,19 +507,19 @@ impl Peer for RemotePeer {
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Answer<'_, TransferLeaderResponse<TypeConfig>> {
+    ) -> ResponseFuture<'_, TransferLeaderResponse<TypeConfig>> {
         Box::pin(async move {
             let body = wire::transfer_message(&request);
             match self.call(body, timeout).await.map_err(unreachable)? {
-                answer::Body::TransferLeader(answer) => {
-                    wire::transfer_response(&request, &answer).map_err(unreachable)
+                answer::Body::TransferLeader(response) => {
+                    wire::transfer_response(&request, &response).map_err(unreachable)
                 }
                 other => Err(unexpected(&other)),
             }
         })
     }
 
-    fn check(&mut self, through: u64, timeout: Duration) -> Answer<'_, Check> {
+    fn check(&mut self, through: u64, timeout: Duration) -> ResponseFuture<'_, Check> {
         Box::pin(async move {
             let body = request::Body::Check(through);
             match self.call(body, timeout).await.map_err(unreachable)? {
@@ -530,10 +534,10 @@ impl Peer for RemotePeer {
         leader: Vote,
         had: LogId,
         timeout: Duration,
-    ) -> Answer<'_, Infallible> {
+    ) -> ResponseFuture<'_, Infallible> {
         Box::pin(async move {
-            let answered = self.call(wire::loss_message(&leader, &had), timeout).await;
-            Err(unexpected(&answered.map_err(unreachable)?))
+            let response = self.call(wire::loss_message(&leader, &had), timeout).await;
+            Err(unexpected(&response.map_err(unreachable)?))
         })
     }
 }

@@ -1,4 +1,4 @@
-//! This node's requests to another node, and the answers to them, over one link at a time. A link that breaks is
+//! This node's requests to another node, and the responses to them, over one link at a time. A link that breaks is
 //! replaced.
 
 use std::{
@@ -27,7 +27,7 @@ use crate::{
     types::NodeId,
 };
 
-/// Maximum number of one group's requests without entries that are unanswered: heartbeats, votes and transfers of
+/// Maximum number of one group's requests without entries that are pending: heartbeats, votes and transfers of
 /// leadership. They have a window of their own, so that a slow disk on the other node does not make this node look
 /// dead.
 const CONTROL_WINDOW: usize = 16;
@@ -164,7 +164,7 @@ pub(super) async fn keep(
     }
 }
 
-/// The requests and answers of one link.
+/// The requests and responses of one link.
 pub(super) struct RpcSession {
     exchange: Mutex<Exchange>,
     /// Number of the next request.
@@ -182,17 +182,17 @@ struct Exchange {
     /// Whether a request was sent since the last heartbeat tick.
     said: bool,
     /// Whether the other node must be told that this one is alive.
-    pulse_due: bool,
+    heartbeat_due: bool,
     /// The reason why the session has ended.
     over: Option<Lost>,
 }
 
-/// A request that has no answer yet.
+/// A request that has no response yet.
 struct Open {
     reply: oneshot::Sender<Result<answer::Body, Lost>>,
-    /// Its place in the window. Kept even if the caller has given up, because the other node still works on the
+    /// Its slot in the window. Kept even if the caller has given up, because the other node still works on the
     /// request.
-    _place: OwnedSemaphorePermit,
+    _slot: OwnedSemaphorePermit,
 }
 
 #[derive(Clone)]
@@ -201,7 +201,7 @@ struct Windows {
     control: Arc<Semaphore>,
 }
 
-/// The error of a request that gets no answer, because its link broke.
+/// The error of a request that gets no response, because its link broke.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Lost(Arc<str>);
 
@@ -211,7 +211,7 @@ impl fmt::Display for Lost {
     }
 }
 
-/// The answer to a request, once it arrives.
+/// The response to a request, once it arrives.
 pub(super) struct Reply(oneshot::Receiver<Result<answer::Body, Lost>>);
 
 impl Future for Reply {
@@ -234,7 +234,7 @@ impl RpcSession {
         }
     }
 
-    /// Waits for a place in the group's window, then queues the request. Requests of one task are sent in order.
+    /// Waits for a slot in the group's window, then queues the request. Requests of one task are sent in order.
     ///
     /// # Errors
     /// The link is closed.
@@ -244,14 +244,11 @@ impl RpcSession {
         lane: Window,
         body: request::Body,
     ) -> Result<Reply, Lost> {
-        let place = self.place(group, lane).await?;
+        let slot = self.slot(group, lane).await?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let frame = wire::encode_request(group, number, body);
-        let (reply, answer) = oneshot::channel();
-        let open = Open {
-            reply,
-            _place: place,
-        };
+        let (reply, response) = oneshot::channel();
+        let open = Open { reply, _slot: slot };
         let mut exchange = self.exchange.lock();
         if let Some(lost) = &exchange.over {
             return Err(lost.clone());
@@ -260,22 +257,22 @@ impl RpcSession {
         exchange.outbox.push(group, (number, frame));
         drop(exchange);
         self.more.notify_one();
-        Ok(Reply(answer))
+        Ok(Reply(response))
     }
 
     /// Sends a ping if no request was sent since the last call. Must be called at every heartbeat tick.
     fn ping(&self) {
         let mut exchange = self.exchange.lock();
         // Requests, too, show that this node is alive.
-        exchange.pulse_due = !std::mem::take(&mut exchange.said);
-        let due = exchange.pulse_due;
+        exchange.heartbeat_due = !std::mem::take(&mut exchange.said);
+        let due = exchange.heartbeat_due;
         drop(exchange);
         if due {
             self.more.notify_one();
         }
     }
 
-    async fn place(&self, group: GroupId, lane: Window) -> Result<OwnedSemaphorePermit, Lost> {
+    async fn slot(&self, group: GroupId, lane: Window) -> Result<OwnedSemaphorePermit, Lost> {
         let windows = self.windows_of(group);
         let (window, size) = match lane {
             Window::Control => (windows.control, 1),
@@ -286,8 +283,8 @@ impl RpcSession {
                 (windows.entries, size)
             }
         };
-        let place = window.acquire_many_owned(size).await;
-        place.map_err(|_| self.lost())
+        let slot = window.acquire_many_owned(size).await;
+        slot.map_err(|_| self.lost())
     }
 
     fn windows_of(&self, group: GroupId) -> Windows {
@@ -352,14 +349,14 @@ impl RpcSession {
                 Err(broken) => return broken.to_string(),
             };
             liveness.record_activity();
-            match wire::decode_answer(frame) {
-                Ok((number, body)) => self.answered(number, body),
+            match wire::decode_response(frame) {
+                Ok((number, body)) => self.complete(number, body),
                 Err(fault) => return fault.to_string(),
             }
         }
     }
 
-    fn answered(&self, number: u64, body: answer::Body) {
+    fn complete(&self, number: u64, body: answer::Body) {
         let open = self.exchange.lock().open.remove(&number);
         if let Some(open) = open {
             // An error means that the caller has given up.
@@ -395,12 +392,12 @@ impl Windows {
 impl Exchange {
     /// Returns the next frame to send. Requests whose callers have given up are skipped.
     fn next_frame(&mut self) -> Option<Bytes> {
-        let due = std::mem::take(&mut self.pulse_due);
+        let due = std::mem::take(&mut self.heartbeat_due);
         if let Some(request) = self.next_request() {
             self.said = true;
             return Some(request);
         }
-        due.then(wire::encode_pulse)
+        due.then(wire::encode_heartbeat)
     }
 
     fn next_request(&mut self) -> Option<Bytes> {

@@ -1,6 +1,6 @@
 //! Serves the requests of another node to the replicas of this node.
 //!
-//! Requests are passed to their replicas in the order in which they arrive, and answered as soon as the replica
+//! Requests are passed to their replicas in the order in which they arrive, and get a response as soon as the replica
 //! responds. A slow replica does not delay the others.
 
 use std::{collections::VecDeque, future::ready};
@@ -24,13 +24,13 @@ const REQUESTS_MAX: usize = 16 << 10;
 /// The requests of one node that are in progress.
 struct Serving {
     here: Here,
-    open: FuturesUnordered<BoxFuture<'static, Answered>>,
-    answers: VecDeque<Bytes>,
+    open: FuturesUnordered<BoxFuture<'static, Handled>>,
+    responses: VecDeque<Bytes>,
     /// Size of the open requests.
     bytes: usize,
 }
 
-struct Answered {
+struct Handled {
     frame: Bytes,
     /// Size of the request.
     bytes: usize,
@@ -48,7 +48,7 @@ pub(super) async fn serve(here: Here, config: RemoteConfig, link: Link) {
     let mut serving = Serving {
         here,
         open: FuturesUnordered::new(),
-        answers: VecDeque::new(),
+        responses: VecDeque::new(),
         bytes: 0,
     };
     let reason = loop {
@@ -64,13 +64,13 @@ pub(super) async fn serve(here: Here, config: RemoteConfig, link: Link) {
                 Ok(None) => break "the other node has ended the link".to_owned(),
                 Err(broken) => break broken.to_string(),
             },
-            Some(answered) = serving.open.next() => {
-                serving.bytes -= answered.bytes;
-                serving.answers.push_back(answered.frame);
+            Some(handled) = serving.open.next() => {
+                serving.bytes -= handled.bytes;
+                serving.responses.push_back(handled.frame);
             }
-            room = sender.room(), if !serving.answers.is_empty() => {
-                let answer = serving.answers.pop_front().unwrap_or_default();
-                let sent = room.and_then(|room| room.send(answer));
+            room = sender.room(), if !serving.responses.is_empty() => {
+                let response = serving.responses.pop_front().unwrap_or_default();
+                let sent = room.and_then(|room| room.send(response));
                 if let Err(broken) = sent {
                     break broken.to_string();
                 }
@@ -83,7 +83,7 @@ pub(super) async fn serve(here: Here, config: RemoteConfig, link: Link) {
 impl Serving {
     /// Returns whether another request may be read. A single request always may, however large it is.
     fn has_room(&self, bytes_max: usize) -> bool {
-        let requests = self.open.len() + self.answers.len();
+        let requests = self.open.len() + self.responses.len();
         requests == 0 || (self.bytes < bytes_max && requests < REQUESTS_MAX)
     }
 
@@ -98,42 +98,42 @@ impl Serving {
         if matches!(arrived.call, Ok(Call::Heartbeat)) {
             return Ok(());
         }
-        let mut answer = self.answer(arrived);
-        let answer_now = coop::unconstrained(&mut answer).now_or_never();
+        let mut response = self.respond(arrived);
+        let response_now = coop::unconstrained(&mut response).now_or_never();
         self.bytes += bytes;
         // The first poll, above, has passed the request to the replica, or has put it behind the requests that wait for
         // room in the replica's queue. This keeps the order of the requests, which later polls would not.
-        let answered = async move {
-            let body = match answer_now {
+        let handled = async move {
+            let body = match response_now {
                 Some(body) => body,
-                None => answer.await,
+                None => response.await,
             };
-            Answered {
-                frame: wire::encode_answer(number, body),
+            Handled {
+                frame: wire::encode_response(number, body),
                 bytes,
             }
         };
-        self.open.push(answered.boxed());
+        self.open.push(handled.boxed());
         Ok(())
     }
 
-    fn answer(&self, arrived: Arrived) -> BoxFuture<'static, answer::Body> {
+    fn respond(&self, arrived: Arrived) -> BoxFuture<'static, answer::Body> {
         let node = self.here.node;
         if let Ok(Call::IndirectProbe(other)) = arrived.call {
-            let hears = match other == node {
+            let is_alive = match other == node {
                 true => !self.here.replicas.is_stalled(),
                 false => self.here.failure_detector.is_alive(other),
             };
-            return ready(answer::Body::IndirectProbe(hears)).boxed();
+            return ready(answer::Body::IndirectProbe(is_alive)).boxed();
         }
         let replica = self.here.replicas.find(arrived.group, node);
         let call = arrived.call.map_err(|fault| fault.to_string());
         async move {
-            let answered = match (replica, call) {
+            let outcome = match (replica, call) {
                 (Ok(replica), Ok(call)) => ask(node, replica, call).await,
                 (Err(reason), _) | (_, Err(reason)) => Err(reason),
             };
-            answered.unwrap_or_else(answer::Body::Unanswered)
+            outcome.unwrap_or_else(answer::Body::Unanswered)
         }
         .boxed()
     }
@@ -144,29 +144,29 @@ async fn ask(node: NodeId, replica: Attached, call: Call) -> Result<answer::Body
     match call {
         Call::Append(request) => {
             let vote = request.vote;
-            let answer = append(raft.clone(), request).await;
+            let response = append(raft.clone(), request).await;
             replica.heard_of(&vote);
-            // openraft answers heartbeats without waiting for the disk. A stalled node would look alive, and the leader
+            // openraft responds to heartbeats without waiting for the disk. A stalled node would look alive, and the leader
             // would accept proposals that it cannot commit.
             if guard.is_stalled() && !replica.log.is_durable(replica.log.last_index()) {
                 replica.log.flush().await.map_err(said)?;
             }
-            answer
+            response
         }
         Call::Vote(request) => {
             let response = guard.vote(raft, request.clone()).await?;
             replica.compare(&request, &response);
-            Ok(answer::Body::Vote(wire::vote_answer(&response)))
+            Ok(answer::Body::Vote(wire::vote_response_message(&response)))
         }
         Call::PreVote(request) => {
             let response = guard.pre_vote(raft, request).await;
-            response.map(|response| answer::Body::PreVote(wire::vote_answer(&response)))
+            response.map(|response| answer::Body::PreVote(wire::vote_response_message(&response)))
         }
         Call::TransferLeader(request) => {
             // The log may have recovered since the last heartbeat tick.
             guard.set_stalled(replica.log.is_stalled());
             let response = guard.transfer_leader(node, raft, request).await;
-            response.map(|response| wire::transfer_answer(&response))
+            response.map(|response| wire::transfer_response_message(&response))
         }
         Call::Check(through) => {
             let check = replica.check(through).await;
@@ -178,7 +178,7 @@ async fn ask(node: NodeId, replica: Attached, call: Call) -> Result<answer::Body
             let Err(reason) = replica.verify_rollback(leader, had).await;
             Err(reason.to_string())
         }
-        // These are answered before a replica is looked up.
+        // These are handled before a replica is looked up.
         Call::Heartbeat | Call::IndirectProbe(_) => {
             Err("the request is for a node, not for a replica".to_owned())
         }
@@ -192,7 +192,7 @@ async fn append(
     let previous = request.prev_log_id;
     let response = raft.append_entries(with_known_commit(request)).await;
     response
-        .map(|response| wire::append_answer(previous.as_ref(), &response.into()))
+        .map(|response| wire::append_response_message(previous.as_ref(), &response.into()))
         .map_err(said)
 }
 

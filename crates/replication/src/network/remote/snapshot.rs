@@ -40,13 +40,13 @@ impl Sending<'_> {
             return Err("a checkpoint has no content that could be sent".to_owned());
         };
         let link = self
-            .patiently(self.links.open(self.to, Class::Bulk))
+            .with_timeout(self.links.open(self.to, Class::Bulk))
             .await?;
         let link = link.map_err(|error| error.to_string())?;
         let Link {
             sender, receiver, ..
         } = link;
-        let mut answer = Box::pin(answer(receiver));
+        let mut response = Box::pin(read_response(receiver));
         let begin = SnapshotPart::Begin {
             group: self.group,
             vote,
@@ -54,11 +54,11 @@ impl Sending<'_> {
         };
         let sending = self.send_parts(&sender, begin, chunks);
         tokio::select! {
-            // An answer before the end is a rejection.
-            early = &mut answer => return early,
+            // A response before the end is a rejection.
+            early = &mut response => return early,
             sent = sending => sent?,
         }
-        self.patiently(answer).await?
+        self.with_timeout(response).await?
     }
 
     async fn send_parts(
@@ -69,7 +69,7 @@ impl Sending<'_> {
     ) -> Result<(), String> {
         let send = async |part| {
             let frame = wire::encode_snapshot_part(part);
-            let sent = self.patiently(sender.send(frame)).await?;
+            let sent = self.with_timeout(sender.send(frame)).await?;
             sent.map_err(|broken: Broken| broken.to_string())
         };
         send(begin).await?;
@@ -95,16 +95,16 @@ impl Sending<'_> {
         .await
     }
 
-    async fn patiently<T>(&self, future: impl Future<Output = T>) -> Result<T, String> {
+    async fn with_timeout<T>(&self, future: impl Future<Output = T>) -> Result<T, String> {
         let done = time::timeout(self.timeout, future).await;
         done.map_err(|_| format!("node {} takes too long to receive a snapshot", self.to))
     }
 }
 
-async fn answer(mut receiver: LinkReceiver) -> Result<Vote, String> {
+async fn read_response(mut receiver: LinkReceiver) -> Result<Vote, String> {
     match receiver.next().await {
         Ok(Some(frame)) => {
-            wire::decode_snapshot_answer(frame).map_err(|fault| fault.to_string())?
+            wire::decode_snapshot_response(frame).map_err(|fault| fault.to_string())?
         }
         Ok(None) => Err("the other node has ended the link".to_owned()),
         Err(broken) => Err(broken.to_string()),
@@ -119,7 +119,7 @@ pub(super) async fn reject(link: Link, config: &RemoteConfig, reason: &str) -> R
     conclude(link, config, Err(reason.to_owned())).await
 }
 
-/// Receives a snapshot, installs it and answers its sender.
+/// Receives a snapshot, installs it and responds to its sender.
 ///
 /// # Errors
 /// The reason why the snapshot was not installed.
@@ -138,17 +138,17 @@ async fn conclude(
     config: &RemoteConfig,
     outcome: Result<Vote, String>,
 ) -> Result<(), String> {
-    let answer = wire::encode_snapshot_answer(outcome.as_ref().map_err(Clone::clone));
+    let response = wire::encode_snapshot_response(outcome.as_ref().map_err(Clone::clone));
     let told = async {
-        link.sender.send(answer).await?;
-        // The sender closes the link once it has the answer. If this end were dropped earlier, the answer could be
+        link.sender.send(response).await?;
+        // The sender closes the link once it has the response. If this end were dropped earlier, the response could be
         // lost.
         drop(link.sender);
         while link.receiver.next().await?.is_some() {}
         Ok::<_, Broken>(())
     };
-    // If the answer is lost, the sender starts again.
-    drop(time::timeout(config.snapshot_patience, told).await);
+    // If the response is lost, the sender starts again.
+    drop(time::timeout(config.snapshot_stall_timeout, told).await);
     outcome.map(|_| ())
 }
 
@@ -158,7 +158,7 @@ async fn receive(
     node: NodeId,
     receiver: &mut LinkReceiver,
 ) -> Result<Vote, String> {
-    let begin = next_part(receiver, config.snapshot_patience).await?;
+    let begin = next_part(receiver, config.snapshot_stall_timeout).await?;
     let SnapshotPart::Begin { group, vote, meta } = begin else {
         return Err("a snapshot without a beginning".to_owned());
     };
@@ -184,7 +184,7 @@ async fn gather(
 ) -> Result<Box<dyn Stage>, String> {
     let mut so_far = (0, 0);
     loop {
-        match next_part(receiver, config.snapshot_patience).await? {
+        match next_part(receiver, config.snapshot_stall_timeout).await? {
             SnapshotPart::Chunk(chunk) => {
                 so_far.0 += 1;
                 so_far.1 += chunk.len() as u64;

@@ -88,10 +88,10 @@ async fn next_request(link: &mut Link) -> Arrived {
     wire::decode_request(frame.expect("a request")).expect("valid")
 }
 
-async fn answer_append(link: &Link, number: u64, response: wire::AppendOutcome) {
+async fn respond_to_append(link: &Link, number: u64, response: wire::AppendOutcome) {
     let previous = LogId::new_term_index(3, 0);
-    let body = wire::append_answer(Some(&previous), &response);
-    let frame = wire::encode_answer(number, body);
+    let body = wire::append_response_message(Some(&previous), &response);
+    let frame = wire::encode_response(number, body);
     link.sender.send(frame).await.expect("the link is up");
 }
 
@@ -99,8 +99,8 @@ async fn answer_append(link: &Link, number: u64, response: wire::AppendOutcome) 
 async fn asked(pair: &mut Pair) -> (tokio::task::JoinHandle<String>, Link) {
     let mut peer = pair.peer(GROUP);
     let call = tokio::spawn(async move {
-        let answered = peer.vote(vote_request(), TIMEOUT).await;
-        answered.expect_err("no answer").to_string()
+        let response = peer.vote(vote_request(), TIMEOUT).await;
+        response.expect_err("no response").to_string()
     });
     let mut link = pair.link().await;
     let arrived = next_request(&mut link).await;
@@ -109,7 +109,7 @@ async fn asked(pair: &mut Pair) -> (tokio::task::JoinHandle<String>, Link) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_without_an_answer_fails_at_its_deadline() {
+async fn a_request_without_a_response_fails_at_its_deadline() {
     let mut pair = Pair::new(RemoteConfig::default());
     let begun = Instant::now();
     let (call, _link) = asked(&mut pair).await;
@@ -153,31 +153,31 @@ async fn a_node_that_cannot_be_reached_is_not_waited_for_longer_than_a_request_m
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_comes_too_late_is_ignored() {
+async fn a_response_that_comes_too_late_is_ignored() {
     let mut pair = Pair::new(RemoteConfig::default());
     let (call, mut link) = asked(&mut pair).await;
     call.await.expect("no panic");
-    answer_append(&link, 0, wire::AppendOutcome::Success).await;
+    respond_to_append(&link, 0, wire::AppendOutcome::Success).await;
     // The link still works.
     let mut peer = pair.peer(GROUP);
     let call = tokio::spawn(async move { peer.vote(vote_request(), TIMEOUT).await });
     let arrived = next_request(&mut link).await;
     let granted = VoteResponse::new(Vote::new(3, HERE), None, true);
-    let body = answer::Body::Vote(wire::vote_answer(&granted));
-    let frame = wire::encode_answer(arrived.number, body);
+    let body = answer::Body::Vote(wire::vote_response_message(&granted));
+    let frame = wire::encode_response(arrived.number, body);
     link.sender.send(frame).await.expect("up");
-    assert_eq!(call.await.expect("no panic").expect("answered"), granted);
+    assert_eq!(call.await.expect("no panic").expect("a response"), granted);
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_appends_are_on_the_way_and_answers_keep_their_order() {
+async fn many_appends_are_on_the_way_and_responses_keep_their_order() {
     let mut pair = Pair::new(RemoteConfig::default());
     let mut peer = pair.peer(GROUP);
     let requests = stream::iter((1..=20).map(append_request)).boxed();
-    let answers = tokio::spawn(async move {
-        let answers = peer.append(requests, TIMEOUT).await.expect("a link");
-        answers
-            .map(|answer| answer.expect("answered"))
+    let responses = tokio::spawn(async move {
+        let responses = peer.append(requests, TIMEOUT).await.expect("a link");
+        responses
+            .map(|response| response.expect("a response"))
             .collect::<Vec<_>>()
             .await
     });
@@ -191,18 +191,20 @@ async fn many_appends_are_on_the_way_and_answers_keep_their_order() {
         assert_eq!(request.entries[0].log_id().index(), index);
         numbers.push(arrived.number);
     }
-    // All requests were sent without waiting for answers. Answered in reverse order, they still complete in order.
+    // All requests were sent without waiting for responses. With the responses in reverse order, they still complete in order.
     for number in numbers.into_iter().rev() {
-        answer_append(&link, number, wire::AppendOutcome::Success).await;
+        respond_to_append(&link, number, wire::AppendOutcome::Success).await;
     }
-    let answers = answers.await.expect("no panic");
-    let acknowledged = answers.into_iter().map(|answer| answer.expect("appended"));
+    let responses = responses.await.expect("no panic");
+    let acknowledged = responses
+        .into_iter()
+        .map(|response| response.expect("appended"));
     let expected = (1..=20).map(|index| Some(LogId::new_term_index(3, index)));
     assert!(acknowledged.eq(expected));
 }
 
 #[tokio::test(start_paused = true)]
-async fn appends_without_an_answer_fail_when_what_they_carry_should_be_done() {
+async fn appends_without_a_response_fail_when_what_they_carry_should_be_done() {
     let mut pair = Pair::new(RemoteConfig::default());
     let timeout = RemoteConfig::default().append_timeout;
     let mut links = Vec::new();
@@ -211,10 +213,10 @@ async fn appends_without_an_answer_fail_when_what_they_carry_should_be_done() {
         let begun = Instant::now();
         let failed = tokio::spawn(async move {
             let requests = stream::iter([request]).boxed();
-            let mut answers = peer.append(requests, TIMEOUT).await.expect("a link");
-            let first = answers.next().await.expect("a failure");
-            assert!(answers.next().await.is_none());
-            first.expect_err("no answer").to_string()
+            let mut responses = peer.append(requests, TIMEOUT).await.expect("a link");
+            let first = responses.next().await.expect("a failure");
+            assert!(responses.next().await.is_none());
+            first.expect_err("no response").to_string()
         });
         if links.is_empty() {
             links.push(pair.link().await);
@@ -226,7 +228,7 @@ async fn appends_without_an_answer_fail_when_what_they_carry_should_be_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_in_parts_has_one_answer() {
+async fn a_request_in_parts_has_one_response() {
     let mut pair = Pair::new(RemoteConfig {
         message_bytes: 1,
         ..RemoteConfig::default()
@@ -238,10 +240,10 @@ async fn a_request_in_parts_has_one_answer() {
         ..append_request(1)
     };
     let requests = stream::iter([long, append_request(4)]).boxed();
-    let answers = tokio::spawn(async move {
-        let answers = peer.append(requests, TIMEOUT).await.expect("a link");
-        answers
-            .map(|answer| answer.expect("answered").expect("appended"))
+    let responses = tokio::spawn(async move {
+        let responses = peer.append(requests, TIMEOUT).await.expect("a link");
+        responses
+            .map(|response| response.expect("a response").expect("appended"))
             .collect::<Vec<_>>()
             .await
     });
@@ -253,21 +255,21 @@ async fn a_request_in_parts_has_one_answer() {
         };
         let previous = request.prev_log_id.expect("not the first");
         assert_eq!((previous.index(), request.entries.len()), (index - 1, 1));
-        answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
+        respond_to_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     }
     let last = [3, 4].map(|index| Some(LogId::new_term_index(3, index)));
-    assert_eq!(answers.await.expect("no panic"), last);
+    assert_eq!(responses.await.expect("no panic"), last);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_conflict_ends_the_answers() {
+async fn a_conflict_ends_the_responses() {
     let mut pair = Pair::new(RemoteConfig::default());
     let mut peer = pair.peer(GROUP);
     let requests = stream::iter((1..=3).map(append_request)).boxed();
-    let answers = tokio::spawn(async move {
-        let answers = peer.append(requests, TIMEOUT).await.expect("a link");
-        answers
-            .map(|answer| answer.expect("answered"))
+    let responses = tokio::spawn(async move {
+        let responses = peer.append(requests, TIMEOUT).await.expect("a link");
+        responses
+            .map(|response| response.expect("a response"))
             .collect::<Vec<_>>()
             .await
     });
@@ -276,21 +278,21 @@ async fn a_conflict_ends_the_answers() {
     for _ in 0..3 {
         numbers.push(next_request(&mut link).await.number);
     }
-    answer_append(&link, numbers[0], wire::AppendOutcome::Success).await;
-    answer_append(&link, numbers[1], wire::AppendOutcome::Conflict).await;
-    answer_append(&link, numbers[2], wire::AppendOutcome::Success).await;
-    let answers = answers.await.expect("no panic");
-    assert_eq!(answers.len(), 2);
-    assert_eq!(answers[0], Ok(Some(LogId::new_term_index(3, 1))));
+    respond_to_append(&link, numbers[0], wire::AppendOutcome::Success).await;
+    respond_to_append(&link, numbers[1], wire::AppendOutcome::Conflict).await;
+    respond_to_append(&link, numbers[2], wire::AppendOutcome::Success).await;
+    let responses = responses.await.expect("no panic");
+    assert_eq!(responses.len(), 2);
+    assert_eq!(responses[0], Ok(Some(LogId::new_term_index(3, 1))));
     let conflict = openraft::raft::AppendError::Conflict {
         log_id: LogId::new_term_index(3, 1),
         hint: None,
     };
-    assert_eq!(answers[1], Err(conflict));
+    assert_eq!(responses[1], Err(conflict));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_that_is_not_answered_waits_alone() {
+async fn a_group_that_gets_no_response_waits_alone() {
     const WINDOW: usize = 8;
     let mut pair = Pair::new(RemoteConfig {
         window_requests: WINDOW,
@@ -299,12 +301,12 @@ async fn a_group_that_is_not_answered_waits_alone() {
     let mut peer = pair.peer(GROUP);
     let endless = stream::iter((1..).map(append_request)).boxed();
     let stuck = tokio::spawn(async move {
-        let mut answers = peer.append(endless, TIMEOUT).await.expect("a link");
-        answers
+        let mut responses = peer.append(endless, TIMEOUT).await.expect("a link");
+        responses
             .next()
             .await
             .expect("a failure")
-            .expect_err("no answer")
+            .expect_err("no response")
             .to_string()
     });
     let begun = Instant::now();
@@ -316,23 +318,31 @@ async fn a_group_that_is_not_answered_waits_alone() {
     let mut same = pair.peer(GROUP);
     let once = stream::iter([heartbeat()]).boxed();
     let beat = tokio::spawn(async move {
-        let mut answers = same.append(once, TIMEOUT).await.expect("a link");
-        answers.next().await.expect("an answer").expect("answered")
+        let mut responses = same.append(once, TIMEOUT).await.expect("a link");
+        responses
+            .next()
+            .await
+            .expect("a response")
+            .expect("a response")
     });
     let arrived = next_request(&mut link).await;
     assert!(matches!(&arrived.call, Ok(Call::Append(request)) if request.entries.is_empty()));
-    answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
+    respond_to_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     beat.await.expect("no panic").expect("appended");
 
     let mut other = pair.peer(GroupId(6));
     let once = stream::iter([append_request(1)]).boxed();
     let appended = tokio::spawn(async move {
-        let mut answers = other.append(once, TIMEOUT).await.expect("a link");
-        answers.next().await.expect("an answer").expect("answered")
+        let mut responses = other.append(once, TIMEOUT).await.expect("a link");
+        responses
+            .next()
+            .await
+            .expect("a response")
+            .expect("a response")
     });
     let arrived = next_request(&mut link).await;
     assert_eq!(arrived.group, GroupId(6));
-    answer_append(&link, arrived.number, wire::AppendOutcome::Success).await;
+    respond_to_append(&link, arrived.number, wire::AppendOutcome::Success).await;
     appended.await.expect("no panic").expect("appended");
 
     let failure = stuck.await.expect("no panic");
@@ -373,7 +383,7 @@ async fn requests_that_were_given_up_are_not_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_that_is_not_there_is_answered_as_such() {
+async fn a_group_that_is_not_there_is_reported_as_such() {
     let hub = MemoryLinks::new();
     let here = Network::remote(HERE, hub.of(HERE), RemoteConfig::default());
     let _there = Network::remote(THERE, hub.of(THERE), RemoteConfig::default());
@@ -398,14 +408,14 @@ async fn a_group_that_is_not_there_is_answered_as_such() {
         .expect_err("missing");
     assert!(failure.to_string().contains(&missing), "{failure}");
     let requests = stream::iter([append_request(1)]).boxed();
-    let mut answers = peer.append(requests, TIMEOUT).await.expect("a link");
-    let failure = answers
+    let mut responses = peer.append(requests, TIMEOUT).await.expect("a link");
+    let failure = responses
         .next()
         .await
-        .expect("an answer")
+        .expect("a response")
         .expect_err("missing");
     assert!(failure.to_string().contains(&missing), "{failure}");
-    drop(answers);
+    drop(responses);
     let failure = peer.snapshot(leader(), empty_snapshot(), TIMEOUT).await;
     let failure = failure.expect_err("missing").to_string();
     assert!(failure.contains(&missing), "{failure}");
@@ -428,7 +438,7 @@ fn empty_snapshot() -> StateSnapshot {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_without_an_answer_fails_in_time() {
+async fn a_snapshot_without_a_response_fails_in_time() {
     let mut pair = Pair::new(RemoteConfig::default());
     let mut peer = pair.peer(GROUP);
     let begun = Instant::now();
@@ -438,12 +448,12 @@ async fn a_snapshot_without_an_answer_fails_in_time() {
             .map(drop)
     });
     let _link = pair.snapshots.recv().await.expect("a link");
-    let failure = sent.await.expect("no panic").expect_err("no answer");
+    let failure = sent.await.expect("no panic").expect_err("no response");
     assert!(failure.to_string().contains("too long"), "{failure}");
     assert!(begun.elapsed() < 2 * TIMEOUT);
 }
 
-/// Sends these parts of a snapshot to a replica. Returns the replica's answer and its counts of snapshots.
+/// Sends these parts of a snapshot to a replica. Returns the replica's response and its counts of snapshots.
 async fn taken(parts: Vec<SnapshotPart>) -> (Result<Vote, String>, StagedCounts) {
     let hub = MemoryLinks::new();
     let config = RemoteConfig {
@@ -468,13 +478,13 @@ async fn taken(parts: Vec<SnapshotPart>) -> (Result<Vote, String>, StagedCounts)
         link.sender.send(frame).await.expect("up");
     }
     drop(link.sender);
-    let answer = link.receiver.next().await.expect("up").expect("an answer");
-    let answer = wire::decode_snapshot_answer(answer).expect("valid");
-    if answer.is_err() {
+    let response = link.receiver.next().await.expect("up").expect("a response");
+    let response = wire::decode_snapshot_response(response).expect("valid");
+    if response.is_err() {
         assert_eq!(ledger.disk(), State::default(), "nothing is installed");
     }
     group.stop().await;
-    (answer, ledger.staged())
+    (response, ledger.staged())
 }
 
 fn begin() -> SnapshotPart {
@@ -500,8 +510,8 @@ fn chunk() -> SnapshotPart {
 #[tokio::test(start_paused = true)]
 async fn only_a_whole_state_is_installed() {
     let end = |chunks, bytes| SnapshotPart::End { chunks, bytes };
-    let (answer, staged) = taken(vec![begin(), chunk(), chunk(), end(2, 48)]).await;
-    assert_eq!(answer, Ok(Vote::new_committed(3, THERE)));
+    let (response, staged) = taken(vec![begin(), chunk(), chunk(), end(2, 48)]).await;
+    assert_eq!(response, Ok(Vote::new_committed(3, THERE)));
     assert_eq!((staged.finished, staged.dropped_early), (1, 0));
 
     for (parts, reason) in [
@@ -514,14 +524,14 @@ async fn only_a_whole_state_is_installed() {
             "cannot store",
         ),
     ] {
-        let (answer, staged) = taken(parts).await;
-        let rejected = answer.expect_err(reason);
+        let (response, staged) = taken(parts).await;
+        let rejected = response.expect_err(reason);
         assert!(rejected.contains(reason), "{rejected}");
         assert_eq!((staged.finished, staged.dropped_early), (0, 1), "{reason}");
     }
-    let (answer, staged) = taken(vec![chunk()]).await;
+    let (response, staged) = taken(vec![chunk()]).await;
     assert!(
-        answer
+        response
             .expect_err("no beginning")
             .contains("without a beginning")
     );
@@ -539,8 +549,8 @@ async fn nonsense_ends_a_link() {
 
     let mut link = hub.of(THERE).open(HERE, Class::Bulk).await.expect("a link");
     link.sender.send(nonsense).await.expect("up");
-    let answer = link.receiver.next().await.expect("up").expect("an answer");
-    let rejected = wire::decode_snapshot_answer(answer).expect("valid");
+    let response = link.receiver.next().await.expect("up").expect("a response");
+    let rejected = wire::decode_snapshot_response(response).expect("valid");
     assert!(rejected.expect_err("nonsense").contains("does not decode"));
 }
 

@@ -78,8 +78,8 @@ async fn check_that_the_replaced_entry_is_not_applied(
 async fn a_leader_sends_no_commit_of_its_next_term() {
     let check = check_that_the_replaced_entry_is_not_applied(async |client, request| {
         let requests = futures::stream::iter([request]);
-        let answers = client.stream_append(requests, RPCOption::new(TIMEOUT));
-        all_appended(answers.await.expect("reachable")).await;
+        let responses = client.stream_append(requests, RPCOption::new(TIMEOUT));
+        all_appended(responses.await.expect("reachable")).await;
     });
     // openraft makes these calls from its own tasks, which have such a scope.
     Runtime::scope(1, check).await;
@@ -90,16 +90,16 @@ async fn a_follower_takes_no_commit_of_its_leaders_next_term() {
     // A node of an earlier version sends the request like this.
     check_that_the_replaced_entry_is_not_applied(async |client, request| {
         let requests = futures::stream::iter([request]).boxed();
-        let answers = client.peer.append(requests, TIMEOUT);
-        all_appended(answers.await.expect("reachable")).await;
+        let responses = client.peer.append(requests, TIMEOUT);
+        all_appended(responses.await.expect("reachable")).await;
     })
     .await;
 }
 
-async fn all_appended(answers: Responses<'_>) {
-    let answers: Vec<_> = answers.collect().await;
-    assert!(!answers.is_empty());
-    for answer in answers {
-        answer.expect("answered").expect("appended");
+async fn all_appended(responses: Responses<'_>) {
+    let responses: Vec<_> = responses.collect().await;
+    assert!(!responses.is_empty());
+    for response in responses {
+        response.expect("a response").expect("appended");
     }
 }

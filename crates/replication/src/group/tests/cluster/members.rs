@@ -265,7 +265,7 @@ async fn a_transfer_with_proposals_on_their_way_loses_nothing() {
         match result {
             Ok(_) => assert_eq!(times, 1, "{commands:?} was acknowledged"),
             Err(ProposeError::Unknown) => assert!(times <= 1, "{commands:?}"),
-            Err(error) => assert_eq!(times, 0, "{commands:?} was refused: {error}"),
+            Err(error) => assert_eq!(times, 0, "{commands:?} was rejected: {error}"),
         }
         acknowledged += usize::from(result.is_ok());
     }
@@ -337,8 +337,8 @@ async fn a_new_leader_commits_an_entry_before_it_changes_members() {
     cluster.network.cut_off(cluster.nodes[new].id);
 
     let change = group(new).change_voters(ids([1, 2]));
-    let answered = time::timeout(Duration::from_secs(1), change).await;
-    assert_eq!(answered, Ok(Err(ChangeError::RetryHere)));
+    let outcome = time::timeout(Duration::from_secs(1), change).await;
+    assert_eq!(outcome, Ok(Err(ChangeError::RetryHere)));
 
     for at in [old, new] {
         cluster.network.reconnect(cluster.nodes[at].id);

@@ -75,9 +75,9 @@ async fn a_replica_that_has_lost_nothing_continues() {
         let vote = Vote::new_committed(leads_in, from.id);
         let had = LogId::new_term_index(term, index);
         let timeout = Duration::from_secs(1);
-        let Err(answered) = client.peer.report_rollback(vote, had, timeout).await;
-        let answered = answered.to_string();
-        assert!(answered.contains("no entry is lost"), "{answered}");
+        let Err(failure) = client.peer.report_rollback(vote, had, timeout).await;
+        let failure = failure.to_string();
+        assert!(failure.contains("no entry is lost"), "{failure}");
     }
     cluster.propose(&[0, 1, 2], 1).await;
     cluster.converge().await;

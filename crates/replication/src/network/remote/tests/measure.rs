@@ -1,4 +1,4 @@
-//! Measures how long a replica on another node takes to answer. Run with `cargo test --release -p longhaul-replication
+//! Measures how long a replica on another node takes to respond. Run with `cargo test --release -p longhaul-replication
 //! --lib -- --ignored --nocapture measure`.
 
 use std::time::Instant as WallInstant;
@@ -13,7 +13,7 @@ use super::{
 const ALONE: u32 = 2_000;
 const TOGETHER: u32 = 20_000;
 
-/// A replica that answers, and a connection to it.
+/// A replica that responds, and a connection to it.
 struct Route {
     _group: Group,
     _networks: Vec<Network>,
@@ -69,10 +69,10 @@ impl Route {
         let begun = WallInstant::now();
         let requests = stream::iter((0..count).map(move |_| request())).boxed();
         let timeout = Duration::from_secs(60);
-        let mut answers = self.peer.append(requests, timeout).await.expect("a link");
+        let mut responses = self.peer.append(requests, timeout).await.expect("a link");
         for _ in 0..count {
-            let answered = answers.next().await.expect("an answer");
-            answered.expect("answered").expect("appended");
+            let response = responses.next().await.expect("a response");
+            response.expect("a response").expect("appended");
         }
         begun.elapsed().as_secs_f64() * 1e6 / f64::from(count)
     }
