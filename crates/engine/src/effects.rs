@@ -14,7 +14,8 @@ use crate::rewind::Obstacle;
 pub struct Outcome {
     /// Reply to the caller that proposed the command; the same on every replica.
     pub reply: Reply,
-    /// Hints for the leader. Followers drop them, and a new leader derives them again with [`crate::outstanding()`].
+    /// Hints for the leader. Followers drop them. A new leader finds its work in the state instead: in the index of waiting work,
+    /// and with [`crate::outstanding_of`] and [`crate::outstanding_messages`].
     pub effects: Vec<Effect>,
 }
 

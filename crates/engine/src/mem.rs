@@ -1,4 +1,5 @@
-//! [`Tables`] in memory: for tests, simulation and as the model that the real tables are compared with.
+//! Test support: [`Tables`] in memory, which are the model for the real tables, and [`outstanding()`], which is the model for the
+//! work of a new leader.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -6,11 +7,14 @@ use std::ops::Bound;
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, PartitionId};
 
+use crate::effects::Effect;
 use crate::entity::Entity;
 use crate::instance::Instance;
 use crate::key::InstanceKey;
 use crate::lists::{InlineLimit, List, ListRow};
 use crate::message::Message;
+use crate::now::Now;
+use crate::outstanding::{outstanding_messages, outstanding_of, read_active};
 use crate::tables::{PartitionState, TableFault, Tables};
 
 /// Tables in ordered maps.
@@ -222,4 +226,44 @@ impl Tables for MemTables {
         self.outbox
             .retain(|(to, number), _| *to != target || *number > through);
     }
+}
+
+/// A page of outstanding work.
+#[derive(Clone, Debug, Default)]
+pub struct Page {
+    /// Work to offer, timers to arm, outboxes to send.
+    pub effects: Vec<Effect>,
+    /// The instances and entities that it covers.
+    pub keys: Vec<InstanceKey>,
+    /// Where the next page begins; `None` after the last one.
+    pub next: Option<InstanceKey>,
+}
+
+/// Derives the outstanding work of up to `limit` active instances and entities after `after`, and of fewer if they exceed a
+/// [`ReadBudget`](crate::ReadBudget). The last page also has the outboxes.
+///
+/// This is a reference for tests. A leader reads only the records with unwritten changes, and gets the rest from the index of
+/// waiting work.
+///
+/// # Errors
+/// [`TableFault`] if the state cannot be read.
+pub fn outstanding(
+    tables: &mut dyn Tables,
+    after: Option<&InstanceKey>,
+    limit: usize,
+    now: impl Into<Now>,
+) -> Result<Page, TableFault> {
+    let now = now.into();
+    let mut effects = Vec::new();
+    let (keys, next) = read_active(tables, after, limit, |tables, key| {
+        outstanding_of(tables, key, now, &mut effects)
+    })?;
+    if next.is_none() {
+        effects.extend(outstanding_messages(tables)?);
+    }
+    Ok(Page {
+        effects,
+        keys,
+        next,
+    })
 }

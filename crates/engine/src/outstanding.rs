@@ -15,43 +15,6 @@ use crate::now::Now;
 use crate::read_budget::ReadBudget;
 use crate::tables::{TableFault, Tables};
 
-/// A page of outstanding work.
-#[derive(Clone, Debug, Default)]
-pub struct Page {
-    /// Work to offer, timers to arm, outboxes to send.
-    pub effects: Vec<Effect>,
-    /// The instances and entities that it covers.
-    pub keys: Vec<InstanceKey>,
-    /// Where the next page begins; `None` after the last one.
-    pub next: Option<InstanceKey>,
-}
-
-/// Derives the outstanding work of up to `limit` active instances and entities after `after`, and of fewer if they exceed a
-/// [`ReadBudget`]. The last page also has the outboxes.
-///
-/// # Errors
-/// [`TableFault`] if the state cannot be read.
-pub fn outstanding(
-    tables: &mut dyn Tables,
-    after: Option<&InstanceKey>,
-    limit: usize,
-    now: impl Into<Now>,
-) -> Result<Page, TableFault> {
-    let now = now.into();
-    let mut effects = Vec::new();
-    let (keys, next) = read_active(tables, after, limit, |tables, key| {
-        outstanding_of(tables, key, now, &mut effects)
-    })?;
-    if next.is_none() {
-        effects.extend(outstanding_messages(tables)?);
-    }
-    Ok(Page {
-        effects,
-        keys,
-        next,
-    })
-}
-
 /// Calls `read` for up to `limit` active instances and entities after `after`, within a [`ReadBudget`]. Returns their keys, and
 /// the key after which further ones may follow.
 ///
