@@ -33,7 +33,7 @@ pub const TARGETS: [Target; 11] = [
     Target {
         name: "requests",
         run: targets::requests::run,
-        promise: "any message of any call is accepted or refused with a short error, always in the same way, and commands \
+        promise: "any message of any call is accepted or rejected with a short error, always in the same way, and commands \
                   made from it can be read back from the log",
     },
     Target {
@@ -45,27 +45,27 @@ pub const TARGETS: [Target; 11] = [
     Target {
         name: "wal_damage",
         run: targets::wal_damage::run,
-        promise: "a damaged log refuses to open, or has its state after one of its batches, and accepts new entries",
+        promise: "a damaged log fails to open, or has its state after one of its batches, and accepts new entries",
     },
     Target {
         name: "wal_forgery",
         run: targets::wal_forgery::run,
-        promise: "a log with invalid records and valid checksums refuses to open, or opens with the same state each time",
+        promise: "a log with invalid records and valid checksums fails to open, or opens with the same state each time",
     },
     Target {
         name: "log_records",
         run: targets::log_records::run,
-        promise: "a vote, position, membership or entry is refused, or has the same value after being written and read again",
+        promise: "a vote, position, membership or entry is rejected, or has the same value after being written and read again",
     },
     Target {
         name: "stored_records",
         run: targets::stored_records::run,
-        promise: "a stored record is refused, or has the same value after being written and read again",
+        promise: "a stored record is rejected, or has the same value after being written and read again",
     },
     Target {
         name: "keys",
         run: targets::keys::run,
-        promise: "a key is refused, or is the only encoding of its value; keys sort like their values",
+        promise: "a key is rejected, or is the only encoding of its value; keys sort like their values",
     },
     Target {
         name: "tokens",
@@ -75,7 +75,7 @@ pub const TARGETS: [Target; 11] = [
     Target {
         name: "config",
         run: targets::config::run,
-        promise: "a configuration is refused with an error for each line, or can be printed and read again",
+        promise: "a configuration is rejected with an error for each line, or can be printed and read again",
     },
     Target {
         name: "partial_completions",

@@ -5,7 +5,7 @@ use longhaul_proto::admin::v1 as wire;
 
 use crate::in_bucket::Millis;
 
-/// Converts the answer of the Admin service.
+/// Converts the response of the Admin service.
 #[must_use]
 pub fn shown_status(status: wire::BackupStatus) -> BackupStatus {
     let time = |millis| Millis::unless_zero(millis).map(Into::into);

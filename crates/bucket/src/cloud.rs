@@ -120,7 +120,7 @@ fn describe(error: &dyn std::error::Error) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
-/// Returns whether the store does not allow a request. Azure's immutability policies answer with a conflict.
+/// Returns whether the store does not allow a request. Azure's immutability policies respond with a conflict.
 fn is_forbidden(error: &object_store::Error) -> bool {
     use object_store::Error::{AlreadyExists, PermissionDenied};
     // For lists, and for deletions in Azure, the library has the status only in its text.

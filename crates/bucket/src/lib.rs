@@ -27,7 +27,7 @@ pub type Request<'a, T> = BoxFuture<'a, Result<T, BucketError>>;
 pub struct BucketError {
     /// Those words.
     pub message: String,
-    /// Whether the store has answered that it does not allow the request.
+    /// Whether the store has responded that it does not allow the request.
     pub is_forbidden: bool,
 }
 

@@ -57,7 +57,7 @@ pub fn run(batch: &Batch, at: Timestamp, fresh: &mut dyn FnMut() -> ExecutionId)
         });
     }
     let state = entity.schedule.as_ref().map(serde_json::to_vec);
-    let answer = BatchResponse {
+    let response = BatchResponse {
         results,
         state: state
             .map(|it| Bytes::from(it.expect("keys are strings")))
@@ -65,7 +65,7 @@ pub fn run(batch: &Batch, at: Timestamp, fresh: &mut dyn FnMut() -> ExecutionId)
         actions: entity.actions,
         ..BatchResponse::default()
     };
-    let mut command = batch::complete(&batch.context, answer, at, fresh);
+    let mut command = batch::complete(&batch.context, response, at, fresh);
     // These follow the starts, so a check never overtakes the start of its run.
     command
         .messages

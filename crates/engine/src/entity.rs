@@ -30,7 +30,7 @@ use crate::query::EntityView;
 /// Name of the entities that store cron schedules. The partition's leader runs their operations, so no worker gets them.
 pub const CRON_ENTITY: &str = "longhaul.cron";
 
-/// The signal that answers [`CheckInstance`](crate::message::MessageBody::CheckInstance) if the instance has not ended. Its input
+/// The signal that replies to [`CheckInstance`](crate::message::MessageBody::CheckInstance) if the instance has not ended. Its input
 /// is the instance ID. A run also sends it to its schedule when it is rewound or restarted.
 pub const INSTANCE_OPEN: &str = "instance-open";
 

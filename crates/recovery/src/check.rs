@@ -30,7 +30,7 @@ pub enum Flaw {
     Base(String, Damage),
 }
 
-/// The place at which two histories of a cluster differ.
+/// The position at which two histories of a cluster differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Diverged {
     /// The partition.

@@ -18,9 +18,9 @@ use crate::rules::{self, Partitions, Rules};
 use crate::waiting::{Entry, Waiting};
 
 /// Size of the entries and changed records at which the changes of all partitions are written, unless memory is short. A round
-/// can add as much again, and the instances of all partitions take [`RESIDENT_FACTOR`] times as much.
+/// can add as much again, and the instances of all partitions take [`CACHE_FACTOR`] times as much.
 const BUFFER_BYTES: u64 = 32 << 20;
-const RESIDENT_FACTOR: u64 = 4;
+const CACHE_FACTOR: u64 = 4;
 
 /// That size is at most this part of the memory. The store and the downloads need the most.
 const BUFFER_PART: u64 = 64;
@@ -181,10 +181,10 @@ impl Cut {
     /// # Errors
     /// The store is broken.
     pub fn open_tables(&mut self, new: PartitionState) -> Result<(), TableFault> {
-        let resident =
-            (RESIDENT_FACTOR * self.buffer_bytes) as usize / usize::from(new.map.count());
+        let cache_bytes_max =
+            (CACHE_FACTOR * self.buffer_bytes) as usize / usize::from(new.map.count());
         let id = new.id;
-        let tables = PartitionTables::open(self.store.partition(id)?, new, resident)?;
+        let tables = PartitionTables::open(self.store.partition(id)?, new, cache_bytes_max)?;
         self.partitions.insert(id, tables);
         Ok(())
     }

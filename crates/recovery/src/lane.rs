@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The number of entries whose copies are compared.
 const COMPARED: usize = 4_096;
 
-/// A place at which the log of a partition does not go on.
+/// A position at which the log of a partition does not go on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Break {
     /// Index of the first entry after the missing ones.

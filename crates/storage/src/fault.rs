@@ -13,10 +13,10 @@ pub fn is_full(fault: &TableFault) -> bool {
     says_full(&fault.reason)
 }
 
-/// Creates the error of a broken store. `place` names the file, the column family or the row.
-pub(crate) fn fault(place: impl Display, reason: impl Display) -> TableFault {
+/// Creates the error of a broken store. `location` names the file, the column family or the row.
+pub(crate) fn fault(location: impl Display, reason: impl Display) -> TableFault {
     TableFault {
-        place: place.to_string(),
+        place: location.to_string(),
         reason: reason.to_string(),
     }
 }

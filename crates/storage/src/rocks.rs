@@ -99,10 +99,10 @@ impl RocksStore {
     /// [`TableFault`] if the configuration is invalid, or if the database cannot be opened or is damaged. Also if the
     /// disk is full ([`crate::is_full`]), because only an open database waits for free space.
     pub fn open(dir: &Path, config: &Config) -> Result<Self, TableFault> {
-        let place = format!("database {}", dir.display());
+        let location = format!("database {}", dir.display());
         config
             .validate()
-            .map_err(|invalid| fault(&place, invalid))?;
+            .map_err(|invalid| fault(&location, invalid))?;
         let first: Vec<_> = (0..config.first_partitions)
             .map(|id| Incarnation {
                 partition: PartitionId(id),
@@ -112,7 +112,7 @@ impl RocksStore {
         let is_new = !dir.join(CURRENT_FILE).exists();
         let names = if !is_new {
             DBWithThreadMode::<MultiThreaded>::list_cf(&Options::default(), dir)
-                .map_err(|error| fault(&place, error))?
+                .map_err(|error| fault(&location, error))?
         } else {
             first.iter().map(|copy| copy.name()).collect()
         };
@@ -132,7 +132,7 @@ impl RocksStore {
                     disk_full::remove_drafts(dir);
                 }
             })
-            .map_err(|error| fault(&place, error))?;
+            .map_err(|error| fault(&location, error))?;
         let database = Database {
             db,
             tuning,
@@ -328,12 +328,12 @@ impl Database {
 
     /// Checks whether RocksDB is stalling writes. Returns how long the current stall has lasted.
     fn observe_stall(&self) -> Option<Duration> {
-        let signs = [
+        let symptoms = [
             properties::IS_WRITE_STOPPED,
             properties::ACTUAL_DELAYED_WRITE_RATE,
         ];
         let is_set = |name: &PropName| matches!(self.db.property_int_value(name), Ok(Some(1..)));
-        let is_stalled = signs.into_iter().any(is_set);
+        let is_stalled = symptoms.into_iter().any(is_set);
         self.stalls.lock().observe(is_stalled, Instant::now())
     }
 

@@ -129,7 +129,7 @@ pub struct Durability {
 impl PartitionTables {
     /// Opens the tables over `rows`. If there are no rows yet, the state of the partition is `new`.
     ///
-    /// `resident_bytes_max` limits the size of the instances and entities that remain in memory after a checkpoint. If
+    /// `cache_bytes_max` limits the size of the instances and entities that remain in memory after a checkpoint. If
     /// the rows have indexes of another version, these are rebuilt first, which takes a while. So does counting the
     /// instances if the rows were written by a release that did not count them.
     ///
@@ -138,7 +138,7 @@ impl PartitionTables {
     pub fn open(
         rows: Arc<dyn Rows>,
         new: PartitionState,
-        resident_bytes_max: usize,
+        cache_bytes_max: usize,
     ) -> Result<Self, TableFault> {
         let stored = rows.get(keys::PARTITION)?;
         let is_new = stored.is_none();
@@ -167,7 +167,7 @@ impl PartitionTables {
         }
         Ok(Self {
             counters: Counters::open(&*rows, counts)?,
-            record_cache: RecordCache::new(resident_bytes_max, is_new),
+            record_cache: RecordCache::new(cache_bytes_max, is_new),
             prefetched: BTreeMap::new(),
             prefetched_outlines: BTreeMap::new(),
             outline: None,
@@ -202,7 +202,7 @@ impl PartitionTables {
         Ok(tables)
     }
 
-    /// Changes the `resident_bytes_max` of [`PartitionTables::open`].
+    /// Changes the `cache_bytes_max` of [`PartitionTables::open`].
     pub fn limit_residents(&mut self, bytes_max: usize) {
         self.record_cache.set_bytes_max(bytes_max);
     }
@@ -313,17 +313,17 @@ impl PartitionTables {
     }
 
     fn record(&mut self, key: &InstanceKey) -> Result<Option<&Record>, TableFault> {
-        let place = self.locate(key)?;
-        Ok(place.and_then(|place| self.record_cache.get(place)))
+        let slot_id = self.locate(key)?;
+        Ok(slot_id.and_then(|slot_id| self.record_cache.get(slot_id)))
     }
 
     fn record_mut(&mut self, key: &InstanceKey) -> Result<Option<&mut Record>, TableFault> {
-        let Some(place) = self.locate(key)? else {
+        let Some(slot_id) = self.locate(key)? else {
             return Ok(None);
         };
         self.changed = true;
-        self.counters.begin_change(place, &mut self.record_cache);
-        let record = self.record_cache.get_mut(place);
+        self.counters.begin_change(slot_id, &mut self.record_cache);
+        let record = self.record_cache.get_mut(slot_id);
         Ok(record.inspect(|it| self.reindexing.begin_change(key, it)))
     }
 
@@ -333,27 +333,31 @@ impl PartitionTables {
             record.as_entity().is_some(),
             "the id of {key:?} fits the kind of its record"
         );
-        let place = self.locate_replaced(&key);
-        let before = place.and_then(|place| self.record_cache.status(place));
+        let slot_id = self.locate_replaced(&key);
+        let before = slot_id.and_then(|slot_id| self.record_cache.status(slot_id));
         self.counters.replace(key.hub, before, record.status());
-        let before = place.and_then(|place| self.counters.name_at(place, &mut self.record_cache));
+        let before =
+            slot_id.and_then(|slot_id| self.counters.name_at(slot_id, &mut self.record_cache));
         let after = self.counters.names.name_of(Some(&record));
         self.counters.names.replace(key.hub, before, after);
         self.changed = true;
         self.absent.take_if(|absent| *absent == key);
-        self.record_cache.put(place, key, record);
+        self.record_cache.put(slot_id, key, record);
     }
 
     fn remove_record(&mut self, key: &InstanceKey) {
         self.load_outline_for_removal(key);
-        if let Some(place) = self.locate_replaced(key) {
-            let before = self.record_cache.status(place);
+        if let Some(slot_id) = self.locate_replaced(key) {
+            let before = self.record_cache.status(slot_id);
             self.counters.replace(key.hub, before, None);
-            let before = self.counters.name_at(place, &mut self.record_cache);
+            let before = self.counters.name_at(slot_id, &mut self.record_cache);
             self.counters.names.replace(key.hub, before, None);
             self.changed = true;
-            self.removed_bytes += self.record_cache.get(place).map_or(0, Record::stored_bytes);
-            self.record_cache.remove(place);
+            self.removed_bytes += self
+                .record_cache
+                .get(slot_id)
+                .map_or(0, Record::stored_bytes);
+            self.record_cache.remove(slot_id);
         }
     }
 

@@ -35,7 +35,7 @@ pub const TAG_VALUE_BYTES_DEFAULT: usize = 16 << 10;
 /// Bytes of all keys and values of the tags of one instance or activity, unless set otherwise. Our choice.
 pub const TAGS_BYTES_DEFAULT: usize = 64 << 10;
 
-/// Actions in one answer of a worker, including all its parts, unless set otherwise. Our choice: a turn is one log
+/// Actions in one response of a worker, including all its parts, unless set otherwise. Our choice: a turn is one log
 /// entry.
 pub const ACTIONS_DEFAULT: usize = 10_000;
 

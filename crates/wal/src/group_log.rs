@@ -234,7 +234,7 @@ impl GroupLog {
     /// The time is measured from the first call that finds them waiting, so call this regularly.
     /// All callers must take `now` from the same clock.
     pub fn stalled_for(&self, now: Instant) -> Duration {
-        lock(&self.shared.stall).look(self.shared.queue.pulse(), now)
+        lock(&self.shared.stall).look(self.shared.queue.progress(), now)
     }
 
     /// Returns whether the log is waiting for free space on a full disk.

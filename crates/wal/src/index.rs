@@ -27,7 +27,7 @@ use crate::segment::Segment;
 /// group's log ever is, and keeps a record with a wrong index from allocating unlimited memory.
 const GAP_MAX: u64 = 1 << 24;
 
-/// The place of a record. The index of an entry follows from its position in
+/// The location of a record. The index of an entry follows from its position in
 /// [`GroupIndex::entries`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Location {
@@ -160,9 +160,11 @@ impl Index {
         match record.kind {
             Kind::Append | Kind::CompressedAppend => {
                 dead.extend(group.truncate_from(record.index));
-                dead.extend(group.place(record.index, location));
+                dead.extend(group.set_location(record.index, location));
             }
-            Kind::Moved | Kind::CompressedMoved => dead.extend(group.place(record.index, location)),
+            Kind::Moved | Kind::CompressedMoved => {
+                dead.extend(group.set_location(record.index, location))
+            }
             Kind::Vote => {
                 dead.extend(std::mem::replace(&mut group.vote, latest()).map(|old| old.location))
             }
@@ -226,7 +228,7 @@ impl Index {
         self.groups.iter().map(|(id, group)| (*id, group))
     }
 
-    /// Returns the place of an entry and the segment that holds it.
+    /// Returns the location of an entry and the segment that holds it.
     pub(crate) fn locate(&self, group: GroupId, index: u64) -> Option<(Location, Arc<Segment>)> {
         let group = self.groups.get(&group)?;
         let at = usize::try_from(index.checked_sub(group.first)?).ok()?;
@@ -356,8 +358,8 @@ impl GroupIndex {
         self.first + self.entries.len() as u64
     }
 
-    /// Sets the place of an entry and returns the old one.
-    fn place(&mut self, index: u64, location: Location) -> Option<Location> {
+    /// Sets the location of an entry and returns the old one.
+    fn set_location(&mut self, index: u64, location: Location) -> Option<Location> {
         if self.entries.is_empty() {
             self.first = index;
         }
@@ -373,7 +375,7 @@ impl GroupIndex {
             .filter(|old| *old != Location::UNSEEN)
     }
 
-    /// Removes the entries from `index` on and returns their places.
+    /// Removes the entries from `index` on and returns their locations.
     fn truncate_from(&mut self, index: u64) -> Vec<Location> {
         let keep = index
             .saturating_sub(self.first)
@@ -383,7 +385,7 @@ impl GroupIndex {
             .into()
     }
 
-    /// Removes the entries up to and including `index` and returns their places.
+    /// Removes the entries up to and including `index` and returns their locations.
     fn purge(&mut self, index: u64) -> Vec<Location> {
         let gone = index
             .saturating_add(1)

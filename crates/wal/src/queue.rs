@@ -265,7 +265,7 @@ impl Queue {
 
     /// Returns whether operations are waiting or in progress, and how many times the writer has
     /// completed some.
-    pub(crate) fn pulse(&self) -> WriterProgress {
+    pub(crate) fn progress(&self) -> WriterProgress {
         let waiting = lock(&self.waiting);
         WriterProgress {
             waiting: waiting.in_flight || !waiting.ops.is_empty(),

@@ -22,17 +22,17 @@ pub(crate) struct Stall {
 impl Stall {
     /// Returns for how long nothing has been completed although operations wait. The time counts
     /// from the first call that sees this state.
-    pub(crate) fn look(&mut self, pulse: WriterProgress, now: Instant) -> Duration {
-        if !pulse.waiting {
+    pub(crate) fn look(&mut self, progress: WriterProgress, now: Instant) -> Duration {
+        if !progress.waiting {
             self.since = None;
             return Duration::ZERO;
         }
         match self.since {
-            Some((completed, since)) if completed == pulse.completed => {
+            Some((completed, since)) if completed == progress.completed => {
                 now.saturating_duration_since(since)
             }
             _ => {
-                self.since = Some((pulse.completed, now));
+                self.since = Some((progress.completed, now));
                 Duration::ZERO
             }
         }
@@ -45,12 +45,12 @@ mod tests {
 
     fn seconds(stall: &mut Stall, start: Instant, looks: &[(bool, u64, u64)]) -> Vec<u64> {
         let look = |(waiting, completed, at): &(bool, u64, u64)| {
-            let pulse = WriterProgress {
+            let progress = WriterProgress {
                 waiting: *waiting,
                 completed: *completed,
             };
             stall
-                .look(pulse, start + Duration::from_secs(*at))
+                .look(progress, start + Duration::from_secs(*at))
                 .as_secs()
         };
         looks.iter().map(look).collect()

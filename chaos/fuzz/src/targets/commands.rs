@@ -152,21 +152,21 @@ impl World {
             }
             Step::Turn => {
                 let taken = picked(&self.ready(), input).and_then(|key| self.take_turn(&key));
-                self.answer_turn(taken, input.chunk());
+                self.complete_turn(taken, input.chunk());
             }
             Step::LateTurn => {
                 let taken = picked(&self.turns, input);
-                self.answer_turn(taken, input.chunk());
+                self.complete_turn(taken, input.chunk());
             }
-            Step::Activity => self.answer_activity(input),
+            Step::Activity => self.complete_activity(input),
             Step::Operations => {
                 let taken = picked(&self.ready_entities(), input);
                 let taken = taken.and_then(|key| self.take_batch(&key));
-                self.answer_batch(taken, input.chunk());
+                self.complete_batch(taken, input.chunk());
             }
             Step::LateOperations => {
                 let taken = picked(&self.batches, input);
-                self.answer_batch(taken, input.chunk());
+                self.complete_batch(taken, input.chunk());
             }
             Step::ComputedTurn => {
                 let taken = picked(&self.ready(), input).and_then(|key| self.take_turn(&key));
@@ -266,21 +266,21 @@ impl World {
         Some(taken)
     }
 
-    fn answer_turn(&mut self, taken: Option<Turn>, message: &[u8]) {
+    fn complete_turn(&mut self, taken: Option<Turn>, message: &[u8]) {
         let asked = read(
             call("CompleteOrchestratorTask"),
             &with_token(message, ORCHESTRATOR_TOKEN),
             &mut self.around,
         );
-        if let (Some(turn), Ok(Asked::Turn(answer))) = (taken, asked) {
-            let turn = self.decided(&turn, answer);
+        if let (Some(turn), Ok(Asked::Turn(response))) = (taken, asked) {
+            let turn = self.decided(&turn, response);
             self.apply(self.home(&turn.key), Command::CompleteTurn(Box::new(turn)));
         }
     }
 
-    fn decided(&mut self, turn: &Turn, answer: TurnResponse) -> CompleteTurn {
+    fn decided(&mut self, turn: &Turn, response: TurnResponse) -> CompleteTurn {
         let (now, ids) = (self.around.now, &mut self.around.ids);
-        decide(&turn.context, answer, now, &mut || fresh(ids))
+        decide(&turn.context, response, now, &mut || fresh(ids))
     }
 
     /// Commits the turn that a client has computed, unless the engine rejects it.
@@ -315,7 +315,7 @@ impl World {
         }
     }
 
-    fn answer_activity(&mut self, input: &mut Input<'_>) {
+    fn complete_activity(&mut self, input: &mut Input<'_>) {
         let all = self.partitions.iter().flat_map(|it| &it.instances);
         let scheduled = all.flat_map(|(key, instance)| {
             let activities = instance.activities.inline.iter();
@@ -357,13 +357,13 @@ impl World {
         Some(taken)
     }
 
-    fn answer_batch(&mut self, taken: Option<batch::Batch>, message: &[u8]) {
+    fn complete_batch(&mut self, taken: Option<batch::Batch>, message: &[u8]) {
         let message = with_token(message, BATCH_TOKEN);
         let asked = read(call("CompleteEntityTask"), &message, &mut self.around);
-        if let (Some(taken), Ok(Asked::Batch(answer))) = (taken, asked) {
+        if let (Some(taken), Ok(Asked::Batch(response))) = (taken, asked) {
             let (now, ids) = (self.around.now, &mut self.around.ids);
-            let verdict = batch::decide(&taken.context, answer, now, &mut || fresh(ids));
-            if let BatchDecision::Commit(complete) = verdict {
+            let decision = batch::decide(&taken.context, response, now, &mut || fresh(ids));
+            if let BatchDecision::Commit(complete) = decision {
                 self.apply(self.home(&complete.key), Command::CompleteBatch(complete));
             }
         }
@@ -438,7 +438,7 @@ impl World {
     }
 }
 
-/// Fields that hold the completion tokens of the answers.
+/// Fields that hold the completion tokens of the responses.
 const ORCHESTRATOR_TOKEN: u32 = 4;
 const ACTIVITY_TOKEN: u32 = 5;
 const BATCH_TOKEN: u32 = 5;

@@ -19,7 +19,7 @@ const DELETIONS_AT_ONCE: usize = 16;
 pub struct Expiry {
     /// The hours that are over, by their folders, each with its oldest time and its size.
     hours: BTreeMap<String, (Millis, u64)>,
-    /// The store's answer, if it has forbidden a deletion in the last run.
+    /// The store's response, if it has forbidden a deletion in the last run.
     pub rejection: Option<BucketError>,
 }
 

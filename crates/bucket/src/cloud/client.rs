@@ -114,12 +114,12 @@ impl<K: FromStr + PartialEq + AsRef<str>> Settings<K> {
         if self.has(keys) || access.credentials == Credentials::Platform {
             return Ok(());
         }
-        let place = match &access.credentials {
+        let location = match &access.credentials {
             Credentials::File(path) => path.display().to_string(),
             Credentials::Environment | Credentials::Platform => "the environment".to_owned(),
         };
         Err(format!(
-            "no credentials for the bucket in {place}: set {names}; or choose the credentials `platform`, for those of the \
+            "no credentials for the bucket in {location}: set {names}; or choose the credentials `platform`, for those of the \
              machine or the pod"
         ))
     }
@@ -397,7 +397,7 @@ mod tests {
             ("AWS_USE_FIPS_ENDPOINT", "false"),
         ];
         assert_eq!(rejection("s3://a", &[("region", "eu")], &key), None);
-        let rejection = rejection("s3://a", &[("regoin", "eu")], &key).expect("refused");
+        let rejection = rejection("s3://a", &[("regoin", "eu")], &key).expect("rejected");
         assert!(rejection.contains("no option regoin"), "{rejection}");
     }
 

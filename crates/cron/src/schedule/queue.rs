@@ -242,10 +242,10 @@ impl Schedule {
             Overlap::Skip | Overlap::Queue => 1,
         };
         // Backfills do not expire, so they give way to a run that has used half of its catch-up window.
-        let patience = i64::from(self.settings.catch_up_seconds / 2);
+        let threshold_seconds = i64::from(self.settings.catch_up_seconds / 2);
         let is_urgent = self
             .late_since()
-            .is_some_and(|due| due.plus(patience) < now);
+            .is_some_and(|due| due.plus(threshold_seconds) < now);
         let times = match is_urgent {
             true => Vec::from_iter(self.queue.late.iter().copied().take(count)),
             false => Vec::from_iter(self.queued().take(count)),

@@ -29,7 +29,7 @@ pub(crate) enum Parent {
     /// [`end`] sends the message to the parent.
     IsTold,
     /// The client that computed the turn has put a message to the parent into it.
-    HearsOtherwise,
+    IsToldByClient,
     /// The client that computed the turn has left that message out, because no parent waits for the result.
     GetsNoResult,
 }
@@ -88,7 +88,7 @@ pub(crate) fn end(
     let (output, failure) = (end.output.as_ref(), end.failure.as_ref());
     match end.parent {
         Parent::IsTold => notify_parent(context, key, end.status, output, failure)?,
-        Parent::HearsOtherwise => {}
+        Parent::IsToldByClient => {}
         Parent::GetsNoResult => descendants::owe_report(context, key)?,
     }
     descendants::settle(context, key)?;

@@ -99,15 +99,15 @@ fn overtakes_lock_request(
     let is_wanted_by_caller =
         |queued: &Queued| matches!(queued, Queued::Lock(it) if it.section.is_of(caller));
     queue::edit_indexed(context.tables, key, caller.lock_hash(), |entries| {
-        let Some(place) = entries.iter().position(is_wanted_by_caller) else {
+        let Some(index) = entries.iter().position(is_wanted_by_caller) else {
             return ControlFlow::Continue(());
         };
-        entries.insert(place, Queued::Operation(operation.clone()));
+        entries.insert(index, Queued::Operation(operation.clone()));
         ControlFlow::Break(())
     })
 }
 
-/// Handles a call that a rewound orchestration repeats. If the call is still pending, it keeps its place, and its
+/// Handles a call that a rewound orchestration repeats. If the call is still pending, it keeps its position, and its
 /// result goes to the new execution. Returns whether it was pending.
 pub(crate) fn asked_before(
     context: &mut Context<'_>,

@@ -74,7 +74,7 @@ pub(crate) fn complete(
     let has_result = |it: &Outgoing| matches!(it, Outgoing::Parent(_));
     let parent = match &turn.computed {
         None => Parent::IsTold,
-        Some(_) if turn.messages.iter().any(has_result) => Parent::HearsOtherwise,
+        Some(_) if turn.messages.iter().any(has_result) => Parent::IsToldByClient,
         Some(_) => Parent::GetsNoResult,
     };
     // A termination stops the instance's work, whether or not this turn has seen it, and even if the turn completes or fails the instance.

@@ -1,5 +1,5 @@
 //! Finds in a history the steps that fail and are tried again, an external event that led nowhere, and the entities that
-//! have not answered.
+//! have not responded.
 //!
 //! SDKs report neither their retries nor the events that they wait for. So both are inferred from the order of events:
 //!
@@ -91,20 +91,20 @@ pub enum NextAttempt {
 /// Returns whether these runs of framed events have a failed step, an external event without a later decision, or a request to
 /// an entity that may have no response. It costs much less than [`Progress::of`].
 pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
-    let (mut is_unanswered, mut requests) = (false, 0_usize);
+    let (mut is_event_ignored, mut requests) = (false, 0_usize);
     // A frame is a protobuf field. `Frames` would count a reference for each event.
     for frame in runs.into_iter().flat_map(|run| Fields::of(run)).flatten() {
         match kind_of(frame.content()) {
             kind if FAILURES.contains(&kind) => return true,
             kind if RESPONSES.contains(&kind) => requests = requests.saturating_sub(1),
-            RAISED => is_unanswered = true,
+            RAISED => is_event_ignored = true,
             kind => {
-                is_unanswered &= !DECISIONS.contains(&kind);
+                is_event_ignored &= !DECISIONS.contains(&kind);
                 requests += usize::from(REQUESTS.contains(&kind));
             }
         }
     }
-    is_unanswered || requests > 0
+    is_event_ignored || requests > 0
 }
 
 impl Progress {
@@ -158,7 +158,7 @@ struct Reader {
     idle: BTreeMap<Call, Vec<Step>>,
     streaks: Streaks,
     /// Calls of entities and requests for locks without a response, by their ids: the entities, and when they were due.
-    unanswered: BTreeMap<Arc<str>, (Vec<String>, Timestamp)>,
+    pending_requests: BTreeMap<Arc<str>, (Vec<String>, Timestamp)>,
     /// The last external event, until a decision follows.
     raised: Option<(Arc<str>, Timestamp)>,
     /// The external events of this turn.
@@ -225,10 +225,11 @@ impl Reader {
                 ..
             } => {
                 let due = scheduled.map_or(at(), |due| due.max(at()));
-                self.unanswered.insert(request_id, (vec![target], due));
+                self.pending_requests
+                    .insert(request_id, (vec![target], due));
             }
             Stored::LockRequested { section, lock_set } => {
-                self.unanswered.insert(section, (lock_set, at()));
+                self.pending_requests.insert(section, (lock_set, at()));
             }
             Stored::Sent {
                 target,
@@ -240,15 +241,16 @@ impl Reader {
                     && !asked.signal
                 {
                     let entities = asked.lock_set().unwrap_or_else(|| vec![target]);
-                    self.unanswered.insert(asked.id.into(), (entities, at()));
+                    self.pending_requests
+                        .insert(asked.id.into(), (entities, at()));
                 }
             }
             Stored::OperationCompleted(id)
             | Stored::OperationFailed(id)
-            | Stored::LockGranted(id) => drop(self.unanswered.remove(&id)),
+            | Stored::LockGranted(id) => drop(self.pending_requests.remove(&id)),
             Stored::Raised(name) => {
-                // In the first protocol of the Durable Task Framework, an entity answers with an event.
-                self.unanswered.remove(&name);
+                // In the first protocol of the Durable Task Framework, an entity responds with an event.
+                self.pending_requests.remove(&name);
                 self.raised_in_turn.push(name.clone());
                 self.raised = Some((name, at()));
                 if self.has_changed_status {
@@ -310,7 +312,7 @@ impl Reader {
 
     fn finish(mut self) -> Progress {
         self.end_turn();
-        let waits_for_nothing = self.scheduled.is_empty() && self.unanswered.is_empty();
+        let waits_for_nothing = self.scheduled.is_empty() && self.pending_requests.is_empty();
         let ignored_event = self
             .raised
             .filter(|(name, _)| waits_for_nothing && !self.effective.contains(name));
@@ -332,7 +334,7 @@ impl Reader {
             .flatten()
             .max_by_key(|step| step.failures.last().copied());
         let mut awaited_entities = BTreeMap::new();
-        for (entities, due) in self.unanswered.into_values() {
+        for (entities, due) in self.pending_requests.into_values() {
             for entity in entities.iter().flat_map(|id| InstanceId::parse_entity(id)) {
                 let name = Arc::from(entity.entity_name().unwrap_or_default());
                 let first = awaited_entities.entry(name).or_insert(due);

@@ -28,7 +28,7 @@ fn a_turn_gets_a_limited_number_of_events_and_the_rest_follows() {
     assert_eq!(turn.new.len(), limits::TURN_EVENTS_MAX);
     assert_eq!(turn.context.dispatched as usize, limits::TURN_EVENTS_MAX);
 
-    cluster.answer(&turn, TurnResponse::default());
+    cluster.respond(&turn, TurnResponse::default());
     let turn = cluster.take("x").expect("two are left");
     assert_eq!(turn.new.len(), 2);
 }
@@ -43,7 +43,7 @@ fn a_turn_gets_a_limited_number_of_bytes_but_at_least_one_event() {
     raise(&mut cluster, "x", "small", None);
     let turn = cluster.take("x").expect("ready");
     assert_eq!(turn.new.len(), 1);
-    cluster.answer(&turn, TurnResponse::default());
+    cluster.respond(&turn, TurnResponse::default());
     assert_eq!(cluster.take("x").expect("one is left").new.len(), 1);
 }
 
@@ -53,7 +53,7 @@ fn a_leased_batch_never_grows() {
     cluster.create("x", "Job");
     let turn = cluster.take("x").expect("ready");
     raise(&mut cluster, "x", "late", None);
-    cluster.answer(&turn, TurnResponse::default());
+    cluster.respond(&turn, TurnResponse::default());
     let kinds: Vec<_> = cluster.inbox("x").iter().map(kind_name).collect();
     assert_eq!(kinds, ["EventRaised"]);
     assert_eq!(cluster.history("x").len(), 2);
@@ -117,7 +117,7 @@ fn a_long_history_stays_unread_for_workers_that_stream_it_and_for_no_others() {
     let bytes: usize = short.past.inline().iter().map(bytes::Bytes::len).sum();
     assert_eq!(bytes as u64, short.context.history_bytes);
 
-    cluster.answer(&short, TurnResponse::default());
+    cluster.respond(&short, TurnResponse::default());
     raise(&mut cluster, "x", "Next", Some(&vec![b'1'; limit / 2]));
     cluster.turn("x", vec![]);
     raise(&mut cluster, "x", "Next", None);

@@ -118,11 +118,11 @@ fn a_custom_status_that_is_replaced_gets_a_tombstone() {
         let (key, event) = (Cluster::key("a"), event_raised(cluster.now, "Go", None));
         cluster.apply(0, Command::RaiseEvent { key, event });
         let turn = cluster.take("a").expect("a turn is ready");
-        let answer = TurnResponse {
+        let response = TurnResponse {
             custom_status: Some(custom_status.into()),
             ..TurnResponse::default()
         };
-        cluster.answer(&turn, answer);
+        cluster.respond(&turn, response);
         cluster.pass(Duration::from_secs(600));
         assert_eq!(due(&mut cluster).len(), expected);
     }

@@ -529,7 +529,7 @@ fn a_long_history_is_left_out_and_a_rewound_instance_is_woken() {
 }
 
 #[test]
-fn an_entity_answers_through_its_client() {
+fn an_entity_responds_through_its_client() {
     let mut cluster = Cluster::new(1);
     cluster.create("x", "Job");
     let turn = cluster.take_to_compute("x");
@@ -553,7 +553,7 @@ fn an_entity_answers_through_its_client() {
 
     let batch = cluster.take_batch("@counter@a").expect("ready");
     let execution = cluster.live("x").execution.clone();
-    let answer = ClientMessage {
+    let response = ClientMessage {
         target: "x".into(),
         execution: Some(execution),
         content: Content::Event(entity_event::operation_completed(START, "request", None)),
@@ -561,7 +561,7 @@ fn an_entity_answers_through_its_client() {
     let outcome = |done| ComputedBatch {
         done,
         state: Some(Bytes::from_static(b"1")),
-        messages: vec![answer.clone()],
+        messages: vec![response.clone()],
         answer: 9,
     };
     let adopted = batch::from_computed(&batch.context, outcome(2), START, &mut || cluster.fresh());
@@ -631,11 +631,11 @@ fn a_rewind_repeats_and_loses_nothing_that_was_asked_with_events() {
     assert!(cluster.waiting("x").is_empty(), "it knows");
     let batch = cluster.take_batch("@counter@a").expect("ready");
     assert_eq!(batch.events.len(), 1);
-    let answer = entity_event::operation_completed(START, "call", None);
+    let response = entity_event::operation_completed(START, "call", None);
     let computed = ComputedBatch {
         done: 1,
         state: None,
-        messages: vec![post("x", Content::Event(answer))],
+        messages: vec![post("x", Content::Event(response))],
         answer: 9,
     };
     cluster.commit_batch(&batch.context, computed);
@@ -646,7 +646,7 @@ fn a_rewind_repeats_and_loses_nothing_that_was_asked_with_events() {
 
 /// The client of the entity sends the result as an external event that has the request's id as its name.
 #[test]
-fn an_entity_that_answers_in_the_classic_manner_ends_the_call_of_a_worker() {
+fn an_entity_that_responds_in_the_classic_manner_ends_the_call_of_a_worker() {
     let mut cluster = Cluster::new(1);
     cluster.create("x", "Job");
     cluster.turn("x", vec![(0, call_of_counter())]);
@@ -703,7 +703,7 @@ fn a_rewound_caller_gets_the_result_of_a_leased_batch() {
     let batch = cluster.take_batch("@counter@a").expect("ready");
     cluster.fail_and_rewind("x");
 
-    let answer = ClientMessage {
+    let response = ClientMessage {
         target: "x".into(),
         execution: Some(failed),
         content: Content::Event(entity_event::operation_completed(START, "request", None)),
@@ -711,7 +711,7 @@ fn a_rewound_caller_gets_the_result_of_a_leased_batch() {
     let computed = ComputedBatch {
         done: 1,
         state: Some(Bytes::from_static(b"1")),
-        messages: vec![answer],
+        messages: vec![response],
         answer: 9,
     };
     cluster.commit_batch(&batch.context, computed);

@@ -1,4 +1,4 @@
-//! Cases for `turn::decide`, which converts a worker's answer.
+//! Cases for `turn::decide`, which converts a worker's response.
 
 use longhaul_engine::command::{CompleteTurn, Ending, Outgoing};
 use longhaul_engine::history::Frames;
@@ -13,14 +13,14 @@ use crate::support::{Cluster, START, decode, decode_framed, event_text, failure}
 /// Decides the first turn of a PENDING instance.
 fn decided(actions: Vec<(i32, Action)>) -> CompleteTurn {
     let (mut cluster, turn) = pending();
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: actions
             .into_iter()
             .map(|(id, action)| Decided { id, action })
             .collect(),
         ..TurnResponse::default()
     };
-    decide(&turn.context, answer, START, &mut || cluster.fresh())
+    decide(&turn.context, response, START, &mut || cluster.fresh())
 }
 
 fn pending() -> (Cluster, longhaul_engine::dispatch::Turn) {
@@ -304,14 +304,14 @@ fn facts_are_never_older_than_the_turn_they_are_of() {
         seconds: START.seconds - 60,
         nanos: 0,
     };
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided {
             id: 1,
             action: schedule("A"),
         }],
         ..TurnResponse::default()
     };
-    let turn = decide(&turn.context, answer, earlier, &mut || cluster.fresh());
+    let turn = decide(&turn.context, response, earlier, &mut || cluster.fresh());
     assert_eq!(facts(&turn), ["TaskScheduled#1 @0 A"]);
 }
 
@@ -320,12 +320,12 @@ fn fresh_ids_are_drawn_only_for_what_needs_them() {
     let draws = |actions: Vec<Action>| {
         let (_, turn) = pending();
         let actions = actions.into_iter().map(|action| Decided { id: 1, action });
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions.collect(),
             ..TurnResponse::default()
         };
         let mut drawn = 0;
-        let _ = decide(&turn.context, answer, START, &mut || {
+        let _ = decide(&turn.context, response, START, &mut || {
             drawn += 1;
             ExecutionId::from_random([drawn; 16])
         });
@@ -340,11 +340,11 @@ fn fresh_ids_are_drawn_only_for_what_needs_them() {
 fn what_a_worker_says_it_consumed_is_kept_within_what_it_got() {
     let consumed = |events_processed| {
         let (mut cluster, turn) = pending();
-        let answer = TurnResponse {
+        let response = TurnResponse {
             events_processed,
             ..TurnResponse::default()
         };
-        decide(&turn.context, answer, START, &mut || cluster.fresh()).consumed
+        decide(&turn.context, response, START, &mut || cluster.fresh()).consumed
     };
     assert_eq!(consumed(None), 1);
     assert_eq!(consumed(Some(7)), 1);

@@ -114,7 +114,7 @@ impl World {
             Step::Turn(pick, decision) => {
                 let id = self.pick(*pick, |it| !it.status.is_terminal())?;
                 let turn = self.lease(id)?;
-                self.answer(&turn, decision);
+                self.respond(&turn, decision);
             }
             Step::FinishActivity(pick) => {
                 let id = self.pick(*pick, |it| !it.activities.is_empty())?;
@@ -147,7 +147,7 @@ impl World {
         self.cluster.take(id)
     }
 
-    fn answer(&mut self, turn: &Turn, decision: &Decision) {
+    fn respond(&mut self, turn: &Turn, decision: &Decision) {
         let children = decision.children.iter().map(|it| child(IDS[*it]));
         let activity = decision.has_activity.then(activity);
         let actions = children.chain(activity).chain(ending(decision.ending));
@@ -156,13 +156,13 @@ impl World {
             let id = self.last_action;
             Decided { id, action }
         });
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions.collect(),
             ..TurnResponse::default()
         };
         let (execution, now) = (&turn.context.execution, self.cluster.now);
         let name = self.instances.get(execution).unwrap_or(execution).clone();
-        let command = decide(&turn.context, answer, now, &mut || self.cluster.fresh());
+        let command = decide(&turn.context, response, now, &mut || self.cluster.fresh());
         for message in &command.messages {
             if let Outgoing::Child { creation, .. } = message {
                 self.parents
@@ -416,7 +416,7 @@ fn play(case: &Case, level: FeatureLevel) -> Result<(), String> {
         );
     }
     for (turn, decision) in leased.iter().zip(&mut last_turns) {
-        world.answer(turn, decision);
+        world.respond(turn, decision);
     }
     world.cluster.settle();
     while let Some(id) = world.pick(0, Instance::is_terminating) {
@@ -426,7 +426,7 @@ fn play(case: &Case, level: FeatureLevel) -> Result<(), String> {
             ));
         }
         let turn = world.cluster.take(id).expect("a termination needs a turn");
-        world.answer(&turn, last_turns.next().expect("they repeat"));
+        world.respond(&turn, last_turns.next().expect("they repeat"));
         world.cluster.settle();
     }
     for id in world.ids(|_| true) {
@@ -472,7 +472,7 @@ fn the_descendants_that_release_0_5_leaves_running_are_noticed() {
 impl World {
     fn turn(&mut self, id: &str, children: &[usize], ending: Ending) {
         let turn = self.lease(id).expect("it is live");
-        self.answer(&turn, &decision(children, ending));
+        self.respond(&turn, &decision(children, ending));
         self.cluster.settle();
     }
 

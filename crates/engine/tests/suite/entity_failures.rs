@@ -73,9 +73,9 @@ fn commit(cluster: &mut Cluster, batch: CompleteBatch) -> [String; 2] {
     texts(&told.unwrap_or_default())
 }
 
-fn run(cluster: &mut Cluster, names: &[&str], answer: BatchResponse) -> [String; 2] {
+fn run(cluster: &mut Cluster, names: &[&str], response: BatchResponse) -> [String; 2] {
     let context = batch(cluster, names);
-    match cluster.judge(&context, answer) {
+    match cluster.judge(&context, response) {
         BatchDecision::Commit(batch) => commit(cluster, *batch),
         other => panic!("not committed: {other:?}"),
     }
@@ -86,7 +86,7 @@ fn reject(cluster: &mut Cluster, names: &[&str]) -> [String; 2] {
     commit(cluster, batch)
 }
 
-fn answer(results: Vec<OperationResult>, state: Option<&'static str>) -> BatchResponse {
+fn response_with(results: Vec<OperationResult>, state: Option<&'static str>) -> BatchResponse {
     BatchResponse {
         results,
         state: state.map(Into::into),
@@ -123,11 +123,15 @@ fn failures_add_up_and_neither_a_success_nor_an_error_hides_a_dropped_signal() {
     let told = run(
         &mut cluster,
         &["get?", "add", "fine"],
-        answer(results, Some("1")),
+        response_with(results, Some("1")),
     );
     assert_eq!(told, ["2 add: second", ""]);
     assert_eq!(
-        run(&mut cluster, &["fine"], answer(vec![DONE], Some("2"))),
+        run(
+            &mut cluster,
+            &["fine"],
+            response_with(vec![DONE], Some("2"))
+        ),
         ["", ""]
     );
     assert_eq!(kept(&cluster), ["3 add: second", "2 two: too large"]);
@@ -148,7 +152,7 @@ fn a_result_that_is_too_large_fails_a_call_but_no_signal() {
     let told = run(
         &mut Cluster::new(1),
         &["get?", "add"],
-        answer(results, Some("1")),
+        response_with(results, Some("1")),
     );
     assert_eq!(told, ["1 get?: too large", ""]);
 }
@@ -161,14 +165,14 @@ fn a_signal_to_an_invalid_id_counts_as_dropped_by_its_sender() {
         input: None,
         scheduled: None,
     };
-    let answer = BatchResponse {
+    let response = BatchResponse {
         actions: vec![
             signal(&format!("@user@{}", "x".repeat(100))),
             signal("@user@bob"),
         ],
-        ..answer(vec![DONE], Some("1"))
+        ..response_with(vec![DONE], Some("1"))
     };
-    let [failed, dropped] = run(&mut Cluster::new(1), &["say"], answer);
+    let [failed, dropped] = run(&mut Cluster::new(1), &["say"], response);
     assert_eq!(failed, "");
     assert!(
         dropped.starts_with("1 notify: ") && dropped.ends_with("this one has 106"),
@@ -226,7 +230,11 @@ fn before_the_upgrade_the_leader_is_told_but_the_record_is_that_of_earlier_relea
 #[test]
 fn failures_keep_the_record_of_an_entity_without_a_state_for_a_while() {
     let (mut failed, mut dropped) = (Cluster::new(1), Cluster::new(1));
-    run(&mut failed, &["say"], answer(vec![thrown("no")], None));
+    run(
+        &mut failed,
+        &["say"],
+        response_with(vec![thrown("no")], None),
+    );
     reject(&mut dropped, &["say"]);
     for (mut cluster, window) in [(failed, FAILED_WINDOW), (dropped, DROPPED_WINDOW)] {
         let mut exists_after = |time| {
@@ -249,7 +257,11 @@ fn a_deletion_forgets_the_failures() {
     };
     for (state, count) in [(Some("1"), 1), (None, 0)] {
         let mut cluster = Cluster::new(1);
-        run(&mut cluster, &["say"], answer(vec![thrown("no")], state));
+        run(
+            &mut cluster,
+            &["say"],
+            response_with(vec![thrown("no")], state),
+        );
         assert_eq!(
             cluster.apply(0, purge()).reply,
             Reply::Purged { count, live: 0 }
@@ -260,8 +272,8 @@ fn a_deletion_forgets_the_failures() {
     run(
         &mut cluster,
         &["say"],
-        answer(vec![thrown("no")], Some("1")),
+        response_with(vec![thrown("no")], Some("1")),
     );
-    run(&mut cluster, &["delete"], answer(vec![DONE], None));
+    run(&mut cluster, &["delete"], response_with(vec![DONE], None));
     assert_eq!(kept(&cluster), ["", ""]);
 }

@@ -67,7 +67,7 @@ fn a_turn_that_is_under_way_stays_valid() {
     let turn = cluster.take("x").expect("an event waits");
     force(&mut cluster);
     assert_eq!(
-        cluster.answer(&turn, TurnResponse::default()).reply,
+        cluster.respond(&turn, TurnResponse::default()).reply,
         Reply::Done
     );
     assert!(cluster.inbox("x").is_empty());

@@ -13,7 +13,7 @@
 //! A test named `trap_NN_…` pins behaviour that a stock SDK depends on: rule NN of `docs/internals/sdk-behaviour.md`.
 
 mod backlogs;
-mod batch_answers;
+mod batch_responses;
 mod batching;
 mod blobs;
 mod callers;

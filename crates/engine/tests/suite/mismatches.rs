@@ -118,7 +118,7 @@ fn having_done(actions: Vec<(i32, Action)>) -> Cluster {
     cluster
 }
 
-fn answer(actions: Vec<(i32, Action)>) -> TurnResponse {
+fn response_with(actions: Vec<(i32, Action)>) -> TurnResponse {
     let actions = actions.into_iter();
     TurnResponse {
         actions: actions.map(|(id, action)| Decided { id, action }).collect(),
@@ -129,9 +129,9 @@ fn answer(actions: Vec<(i32, Action)>) -> TurnResponse {
 /// Converts a response to the next turn of `x`, as the leader does.
 fn decided(cluster: &mut Cluster, actions: Vec<(i32, Action)>) -> CompleteTurn {
     let context = cluster.take("x").expect("ready").context;
-    let mut answer = answer(actions);
-    answer.drop_replayed_actions(&cluster.history_runs("x"));
-    decide(&context, answer, START, &mut || cluster.fresh())
+    let mut response = response_with(actions);
+    response.drop_replayed_actions(&cluster.history_runs("x"));
+    decide(&context, response, START, &mut || cluster.fresh())
 }
 
 fn kinds(turn: &CompleteTurn) -> Vec<&'static str> {
@@ -178,7 +178,9 @@ fn nondeterminism_drops_every_other_action() {
         actions.extend([(7, terminate), (8, fail(error))]);
         let mut cluster = having_done(vec![]);
         let context = cluster.take("x").expect("ready").context;
-        let turn = decide(&context, answer(actions), START, &mut || cluster.fresh());
+        let turn = decide(&context, response_with(actions), START, &mut || {
+            cluster.fresh()
+        });
         assert_only_fails(&turn, error);
     }
 }

@@ -130,11 +130,11 @@ fn trap_03_the_custom_status_of_two_quotes_is_a_status() {
         let mut cluster = Cluster::new(1);
         cluster.create("x", "Job");
         let turn = cluster.take("x").expect("ready");
-        let answer = TurnResponse {
+        let response = TurnResponse {
             custom_status: bytes(sent),
             ..TurnResponse::default()
         };
-        cluster.answer(&turn, answer);
+        cluster.respond(&turn, response);
         assert_eq!(view(&cluster, "x").custom_status, bytes(stored), "{sent:?}");
     }
 }
@@ -320,7 +320,7 @@ fn contexts_of_traces_are_the_bytes_that_came() {
         name: "Next".into(),
         data: None,
     };
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided {
             id: 1,
             action: send,
@@ -328,6 +328,6 @@ fn contexts_of_traces_are_the_bytes_that_came() {
         trace: Some(context.clone()),
         ..TurnResponse::default()
     };
-    cluster.answer(&turn, answer);
+    cluster.respond(&turn, response);
     assert_eq!(cluster.take("x").expect("ready").trace, Some(context));
 }

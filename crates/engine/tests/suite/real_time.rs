@@ -51,12 +51,12 @@ fn take(cluster: &mut Cluster, now: Now) -> Option<Turn> {
     take_turn(&mut cluster.partitions[0], &key, now, false).expect("readable")
 }
 
-fn answer(cluster: &mut Cluster, now: Now, turn: &Turn, action: Action) -> Vec<Effect> {
-    let answer = TurnResponse {
+fn respond(cluster: &mut Cluster, now: Now, turn: &Turn, action: Action) -> Vec<Effect> {
+    let response = TurnResponse {
         actions: vec![Decided { id: 1, action }],
         ..TurnResponse::default()
     };
-    let turn = decide(&turn.context, answer, now, &mut || cluster.fresh());
+    let turn = decide(&turn.context, response, now, &mut || cluster.fresh());
     apply_at(cluster, now, Command::CompleteTurn(Box::new(turn)))
 }
 
@@ -94,7 +94,7 @@ fn with_a_turn_from_before(cluster: &mut Cluster) {
     create(cluster, unknown, None);
     let turn = take(cluster, unknown).expect("ready");
     let fire_at = turn.context.started_at + Duration::from_secs(10);
-    answer(cluster, after(2), &turn, Action::CreateTimer { fire_at });
+    respond(cluster, after(2), &turn, Action::CreateTimer { fire_at });
     let raise = Command::RaiseEvent {
         key: Cluster::key("x"),
         event: event_raised(real(2), "Go", None),
@@ -121,7 +121,7 @@ fn a_timer_waits_by_the_time_of_its_instance() {
     create(&mut new, after(0), None);
     let turn = take(&mut new, after(1)).expect("ready");
     let fire_at = turn.context.started_at + Duration::from_secs(10);
-    answer(&mut new, after(2), &turn, Action::CreateTimer { fire_at });
+    respond(&mut new, after(2), &turn, Action::CreateTimer { fire_at });
     assert!(new.live("x").inbox.is_empty(), "it is not due for long");
     assert_eq!(new.live("x").timers.len(), 1);
 
@@ -157,7 +157,7 @@ fn a_signal_that_an_orchestrator_plans_by_its_clock_comes_when_it_should() {
             input: None,
             scheduled: Some(turn.context.started_at + Duration::from_secs(30)),
         });
-        let effects = answer(&mut cluster, after(3), &turn, signal);
+        let effects = respond(&mut cluster, after(3), &turn, signal);
         let due = effects.iter().find_map(|effect| match effect {
             Effect::OperationArmed { due, .. } => Some(*due),
             _ => None,
@@ -173,7 +173,7 @@ fn a_begun_instance_continues_if_the_clock_is_set_back_before_its_scheduled_star
     create(&mut cluster, ahead, Some(ahead.at));
     let turn = take(&mut cluster, ahead).expect("it is time");
     let fire_at = turn.context.started_at + Duration::from_secs(10);
-    answer(&mut cluster, ahead, &turn, Action::CreateTimer { fire_at });
+    respond(&mut cluster, ahead, &turn, Action::CreateTimer { fire_at });
     let raise = Command::RaiseEvent {
         key: Cluster::key("x"),
         event: event_raised(real(61), "Go", None),

@@ -35,12 +35,12 @@ fn signal(cluster: &mut Cluster, request_id: &str, delay: Duration) {
 
 fn work_off(cluster: &mut Cluster, state: Option<&'static str>) {
     let batch = cluster.take_batch(ENTITY).expect("ready");
-    let answer = BatchResponse {
+    let response = BatchResponse {
         results: vec![OperationResult::Completed(None); batch.events.len()],
         state: state.map(Into::into),
         ..BatchResponse::default()
     };
-    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, response) else {
         panic!("everything was done");
     };
     cluster.apply(0, Command::CompleteBatch(complete));

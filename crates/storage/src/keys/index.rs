@@ -3,7 +3,7 @@
 //! ```text
 //!   s │ hub │ status │ created_at   │ id      of every instance
 //!   f │ hub │ status │ completed_at │ id      of those that ended
-//!     └──── lane ────┴──── place ───┘
+//!     └──── lane ────┴── position ──┘
 //! ```
 //!
 //! Checkpoints update the entries, which are derived from the records. [`VERSION`] tells which indexes exist.
@@ -76,7 +76,7 @@ pub fn lane(kind: Kind, hub: HubId, status: Status) -> [u8; LANE_LEN] {
 }
 
 /// Appends the part of an entry's key after its lane: time and id.
-pub fn put_place(at: SortableTime, id: &InstanceId, out: &mut Vec<u8>) {
+pub fn put_position(at: SortableTime, id: &InstanceId, out: &mut Vec<u8>) {
     out.extend_from_slice(&at.0);
     text::put(id.as_str(), out);
 }
@@ -93,7 +93,7 @@ pub fn encode(
     // This is the exact length unless the id has zero bytes, which are escaped.
     let mut key = Vec::with_capacity(LANE_LEN + TIME_LEN + id.as_str().len() + 2);
     key.extend_from_slice(&lane(kind, hub, status));
-    put_place(at, id, &mut key);
+    put_position(at, id, &mut key);
     key
 }
 

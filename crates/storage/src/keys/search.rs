@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   x │ hub │ field │ head of the value │ hash of the value │ created_at │ id
-//!           └───────────────────── term ────────────────────┴──── place ────┘
+//!           └───────────────────── term ────────────────────┴─── position ──┘
 //! ```
 //!
 //! The field is zero for the name, or the hash of a tag's key. A term has a fixed size, so long tags do not make long keys.
@@ -85,7 +85,7 @@ pub fn encode(owner: &InstanceKey, term: Term, created_at: Timestamp) -> Vec<u8>
     let mut key = Vec::with_capacity(LANE_LEN + index::TIME_LEN + owner.id.as_str().len() + 2);
     key.extend_from_slice(&instance::hub(Kind::Search, owner.hub));
     key.extend_from_slice(&term.0);
-    index::put_place(created_at.into(), &owner.id, &mut key);
+    index::put_position(created_at.into(), &owner.id, &mut key);
     key
 }
 

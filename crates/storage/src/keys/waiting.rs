@@ -58,7 +58,7 @@ pub fn decode_class(kind: Kind, key: &[u8]) -> Result<(ClassId, &[u8]), Corrupt>
 pub fn row(id: ClassId, position: &Position) -> Vec<u8> {
     let mut out = class(Kind::Waiting, id);
     text::put(&position.group, &mut out);
-    super::index::put_place(position.since.into(), &position.id, &mut out);
+    super::index::put_position(position.since.into(), &position.id, &mut out);
     out.extend(position.number.to_be_bytes());
     out
 }

@@ -141,9 +141,9 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
             section: text(&unlock.section_id, "critical section id")?,
             owner: entity::caller(required(unlock.owner, "owner")?)?,
         },
-        Body::Answer(answer) => MessageBody::Answer {
-            execution: execution(&answer.execution_id)?,
-            event: answer.encoded_event,
+        Body::Answer(result) => MessageBody::Answer {
+            execution: execution(&result.execution_id)?,
+            event: result.encoded_event,
         },
         Body::LockGranted(section) => MessageBody::LockGranted(entity::section(section)?),
         Body::CheckInstance(entity) => MessageBody::CheckInstance {

@@ -200,20 +200,20 @@ mod tests {
     #[test]
     fn a_quota_is_waited_for_until_a_file_fits_and_then_the_database_must_be_reopened() {
         let dir = tempfile::tempdir().expect("a directory");
-        let place = dir.path().join("state");
-        let room = Room::new(&place);
+        let state_dir = dir.path().join("state");
+        let room = Room::new(&state_dir);
         room.begin_to_wait();
         let mut attempts = 0;
         let done = room.wait(|| {
             attempts += 1;
             if attempts == 2 {
                 assert!(room.is_lacking() && !room.must_reopen());
-                std::fs::create_dir(&place).expect("made");
+                std::fs::create_dir(&state_dir).expect("made");
             }
             Err::<(), _>(USED_UP)
         });
         assert_eq!((done, attempts), (Err(USED_UP), 3));
         assert!(room.must_reopen());
-        assert_eq!(std::fs::read_dir(&place).expect("listed").count(), 0);
+        assert_eq!(std::fs::read_dir(&state_dir).expect("listed").count(), 0);
     }
 }

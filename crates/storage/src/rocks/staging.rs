@@ -27,7 +27,7 @@ const FILE_BYTES: usize = 16 << 20;
 
 /// Collects the rows of another node's replica.
 pub(super) struct RocksStaged {
-    place: StagingDir,
+    staging: StagingDir,
     files: Vec<PathBuf>,
     /// The rows of the next file.
     waiting: RowBatch,
@@ -35,7 +35,7 @@ pub(super) struct RocksStaged {
 
 /// The complete rows of another node's replica.
 struct RocksComplete {
-    place: StagingDir,
+    staging: StagingDir,
     files: Vec<PathBuf>,
 }
 
@@ -69,22 +69,25 @@ impl RocksStaged {
             .join(DIRECTORY)
             .join(format!("p{partition}-{number}"));
         std::fs::create_dir_all(&dir).map_err(|error| fault(dir.display(), error))?;
-        let place = StagingDir {
+        let staging = StagingDir {
             database,
             partition,
             dir,
         };
         Ok(Self {
-            place,
+            staging,
             files: Vec::new(),
             waiting: RowBatch::default(),
         })
     }
 
     fn write_file(&mut self) -> Result<(), TableFault> {
-        let path = self.place.dir.join(format!("{:06}.sst", self.files.len()));
+        let path = self
+            .staging
+            .dir
+            .join(format!("{:06}.sst", self.files.len()));
         let broken = |error| fault(path.display(), error);
-        let options = self.place.database.tuning.partition();
+        let options = self.staging.database.tuning.partition();
         let mut file = SstFileWriter::create(&options);
         file.open(&path).map_err(broken)?;
         for operation in std::mem::take(&mut self.waiting).operations() {
@@ -112,17 +115,17 @@ impl StagedRows for RocksStaged {
         if self.waiting.bytes() > 0 {
             self.write_file()?;
         }
-        let Self { place, files, .. } = *self;
-        Ok(Box::new(RocksComplete { place, files }))
+        let Self { staging, files, .. } = *self;
+        Ok(Box::new(RocksComplete { staging, files }))
     }
 }
 
 impl CompleteRows for RocksComplete {
     fn install(self: Box<Self>) -> Result<Arc<dyn Rows>, TableFault> {
-        let database = &self.place.database;
+        let database = &self.staging.database;
         let mut numbers = database.families.lock();
-        let old = database.current(self.place.partition)?;
-        let new = database.next(&mut numbers, self.place.partition, old);
+        let old = database.current(self.staging.partition)?;
+        let new = database.next(&mut numbers, self.staging.partition, old);
         database.ingest(new, self.files.clone())?;
         database.make_current(&[new])?;
         if let Some(old) = old {

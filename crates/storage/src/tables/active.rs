@@ -18,12 +18,12 @@ pub(super) fn page(
 ) -> Result<Vec<InstanceKey>, TableFault> {
     let unwritten = record_cache.unwritten().to_vec();
     let begin = match after {
-        Some(after) => unwritten.partition_point(|place| record_cache.key(*place) <= after),
+        Some(after) => unwritten.partition_point(|slot_id| record_cache.key(*slot_id) <= after),
         None => 0,
     };
     let mut unwritten = unwritten[begin..]
         .iter()
-        .map(|place| record_cache.change(*place))
+        .map(|slot_id| record_cache.change(*slot_id))
         .peekable();
     let mut found = Vec::new();
     let mut marker = after.map(|after| keys::instance::encode(Kind::Active, after));

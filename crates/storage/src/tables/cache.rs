@@ -25,7 +25,7 @@ pub(super) struct CacheSlot(u32);
 
 /// The records in memory.
 pub(super) struct RecordCache {
-    places: HashMap<InstanceKey, CacheSlot>,
+    by_key: HashMap<InstanceKey, CacheSlot>,
     slots: Vec<Option<Slot>>,
     free: Vec<CacheSlot>,
     /// The last result of [`RecordCache::find_again`]. The slot may have been vacated or reused since.
@@ -87,7 +87,7 @@ pub(super) enum CachedRecord {
 
 /// A changed record as of the freeze.
 pub(super) struct FrozenRecord {
-    pub(super) place: CacheSlot,
+    pub(super) slot_id: CacheSlot,
     pub(super) key: InstanceKey,
     /// `None` if it was removed.
     pub(super) record: Option<Record>,
@@ -103,7 +103,7 @@ pub(super) struct FrozenRecord {
 
 /// A record that was written as a row.
 pub(super) struct WrittenRecord {
-    pub(super) place: CacheSlot,
+    pub(super) slot_id: CacheSlot,
     /// The content of the row, and the record decoded from it; `None` if it was removed.
     pub(super) stored: Option<(Bytes, Record)>,
 }
@@ -143,7 +143,7 @@ impl Slot {
         self.encoded.as_ref().filter(|_| self.changed == WRITTEN)
     }
 
-    fn resident(&self) -> Option<CachedRecord> {
+    fn cached(&self) -> Option<CachedRecord> {
         let decoded = self.record.clone().map(CachedRecord::Decoded);
         decoded.or_else(|| self.current_encoding().cloned().map(CachedRecord::Encoded))
     }
@@ -152,7 +152,7 @@ impl Slot {
 impl RecordCache {
     pub(super) fn new(bytes_max: usize, has_all: bool) -> Self {
         Self {
-            places: HashMap::default(),
+            by_key: HashMap::default(),
             slots: Vec::new(),
             free: Vec::new(),
             last_found: CacheSlot(0),
@@ -181,7 +181,7 @@ impl RecordCache {
 
     pub(super) fn statistics(&self) -> Statistics {
         Statistics {
-            resident_instances: self.places.len(),
+            resident_instances: self.by_key.len(),
             resident_bytes: self.bytes,
             dirty_instances: self.dirty.len(),
         }
@@ -192,13 +192,13 @@ impl RecordCache {
         self.dirty_bytes
     }
 
-    /// Returns whether all records are in memory, so that there is no record for a key without a place.
+    /// Returns whether all records are in memory, so that there is no record for a key without a slot.
     pub(super) fn has_all(&self) -> bool {
         self.has_all
     }
 
     pub(super) fn find(&self, key: &InstanceKey) -> Option<CacheSlot> {
-        self.places.get(key).copied()
+        self.by_key.get(key).copied()
     }
 
     /// Does the same without hashing if the key is that of the last call. A command asks for the same record many times.
@@ -210,26 +210,26 @@ impl RecordCache {
         Some(self.last_found)
     }
 
-    pub(super) fn get(&mut self, place: CacheSlot) -> Option<&Record> {
-        self.decode(place);
-        let slot = self.slot(place);
+    pub(super) fn get(&mut self, slot_id: CacheSlot) -> Option<&Record> {
+        self.decode(slot_id);
+        let slot = self.slot(slot_id);
         slot.recent = true;
         slot.in_use = true;
         slot.record.as_ref()
     }
 
     /// Returns a record that may be changed. If a checkpoint or a query snapshot shares it, it is copied first.
-    pub(super) fn get_mut(&mut self, place: CacheSlot) -> Option<&mut Record> {
-        self.decode(place);
-        self.slot(place).record.as_ref()?;
-        self.touch(place);
-        self.slot(place).record.as_mut()
+    pub(super) fn get_mut(&mut self, slot_id: CacheSlot) -> Option<&mut Record> {
+        self.decode(slot_id);
+        self.slot(slot_id).record.as_ref()?;
+        self.touch(slot_id);
+        self.slot(slot_id).record.as_mut()
     }
 
-    /// Puts a record in the place of its key, or in a new one if neither memory nor the rows have a record.
-    pub(super) fn put(&mut self, place: Option<CacheSlot>, key: InstanceKey, record: Record) {
-        let place = match place {
-            Some(place) => place,
+    /// Puts a record in the slot of its key, or in a new one if neither memory nor the rows have a record.
+    pub(super) fn put(&mut self, slot_id: Option<CacheSlot>, key: InstanceKey, record: Record) {
+        let slot_id = match slot_id {
+            Some(slot_id) => slot_id,
             None => self.fill(Slot {
                 bytes: OVERHEAD_BYTES + record.structure_bytes() + key.id.as_str().len(),
                 key,
@@ -243,19 +243,19 @@ impl RecordCache {
                 in_use: true,
             }),
         };
-        self.touch(place);
-        self.slot(place).record = Some(record);
+        self.touch(slot_id);
+        self.slot(slot_id).record = Some(record);
     }
 
-    pub(super) fn remove(&mut self, place: CacheSlot) {
-        self.touch(place);
-        self.slot(place).record = None;
+    pub(super) fn remove(&mut self, slot_id: CacheSlot) {
+        self.touch(slot_id);
+        self.slot(slot_id).record = None;
     }
 
     /// Adds a record that was decoded from its row.
     pub(super) fn load(&mut self, key: InstanceKey, encoded: Bytes, record: Record) -> CacheSlot {
         self.make_room();
-        let place = self.fill(Slot {
+        let slot_id = self.fill(Slot {
             key,
             changed: WRITTEN,
             is_unseen: false,
@@ -267,14 +267,14 @@ impl RecordCache {
             recent: true,
             in_use: true,
         });
-        self.decoded.push(place);
-        place
+        self.decoded.push(slot_id);
+        slot_id
     }
 
     /// Adds a record that may lack its payloads. The caller must remove it immediately.
     pub(super) fn load_outline(&mut self, key: InstanceKey, encoded: Bytes, record: Record) {
-        let place = self.load(key, encoded, record);
-        self.slot(place).is_outline = true;
+        let slot_id = self.load(key, encoded, record);
+        self.slot(slot_id).is_outline = true;
     }
 
     /// Returns everything that changed in this generation, and begins the next one.
@@ -286,15 +286,15 @@ impl RecordCache {
         let generation = self.generation;
         self.generation += 1;
         self.unseen.clear();
-        let places = std::mem::take(&mut self.dirty);
+        let slot_ids = std::mem::take(&mut self.dirty);
         self.dirty_bytes = 0;
-        self.frozen.clone_from(&places);
-        let frozen = places.into_iter().map(|place| {
-            let slot = self.slot(place);
+        self.frozen.clone_from(&slot_ids);
+        let frozen = slot_ids.into_iter().map(|slot_id| {
+            let slot = self.slot(slot_id);
             slot.is_unseen = false;
             let after = slot.record.as_ref().map(Derived::of);
             FrozenRecord {
-                place,
+                slot_id,
                 key: slot.key.clone(),
                 record: slot.record.clone(),
                 previous: slot.encoded.take(),
@@ -317,8 +317,8 @@ impl RecordCache {
         self.frozen.clear();
         let mut replaced = self.drop_unused();
         let mut ended = Vec::new();
-        for WrittenRecord { place, stored } in written {
-            let slot = self.slot(place);
+        for WrittenRecord { slot_id, stored } in written {
+            let slot = self.slot(slot_id);
             let bytes_before = slot.bytes;
             slot.bytes = OVERHEAD_BYTES;
             let is_current = slot.changed == generation;
@@ -338,13 +338,13 @@ impl RecordCache {
                 slot.in_use = false;
                 let status = slot.stored.and_then(Derived::status);
                 if status.is_some_and(Status::is_terminal) {
-                    ended.push(place);
+                    ended.push(slot_id);
                 }
-                self.decoded.push(place);
+                self.decoded.push(slot_id);
             }
             self.bytes = self.bytes - bytes_before + bytes_now;
             if is_removed {
-                self.vacate(place);
+                self.vacate(slot_id);
             }
         }
         self.let_go(&ended);
@@ -355,15 +355,15 @@ impl RecordCache {
 
     /// Decodes a record of which only the encoding is in memory.
     #[inline]
-    fn decode(&mut self, place: CacheSlot) {
-        if self.filled(place).record.is_none() {
-            self.decode_row(place);
+    fn decode(&mut self, slot_id: CacheSlot) {
+        if self.filled(slot_id).record.is_none() {
+            self.decode_row(slot_id);
         }
     }
 
     #[cold]
-    fn decode_row(&mut self, place: CacheSlot) {
-        let slot = self.slot(place);
+    fn decode_row(&mut self, slot_id: CacheSlot) {
+        let slot = self.slot(slot_id);
         let Some(encoded) = slot.current_encoding() else {
             return;
         };
@@ -373,9 +373,9 @@ impl RecordCache {
         slot.record = Some(record);
         slot.bytes += bytes;
         self.bytes += bytes;
-        self.decoded.push(place);
+        self.decoded.push(slot_id);
         if self.bytes > self.bytes_max {
-            self.drop_decoded(|other, _| other != place);
+            self.drop_decoded(|other, _| other != slot_id);
         }
     }
 
@@ -392,13 +392,13 @@ impl RecordCache {
     ) -> Vec<Record> {
         let mut dropped = Vec::new();
         let (slots, bytes) = (&mut self.slots, &mut self.bytes);
-        self.decoded.retain(|place| {
+        self.decoded.retain(|slot_id| {
             // The slot may have been vacated since, or changed.
-            let slot = slots[place.0 as usize].as_mut();
+            let slot = slots[slot_id.0 as usize].as_mut();
             let Some(slot) = slot.filter(|slot| slot.current_encoding().is_some()) else {
                 return false;
             };
-            if !chosen(*place, slot) {
+            if !chosen(*slot_id, slot) {
                 return true;
             }
             if let Some(record) = slot.record.take() {
@@ -417,13 +417,13 @@ impl RecordCache {
             .is_some_and(|it| self.filled(it).changed != WRITTEN)
     }
 
-    /// Returns the places of all records that have changed since they were last written, sorted by key.
+    /// Returns the slots of all records that have changed since they were last written, sorted by key.
     pub(super) fn unwritten(&mut self) -> &[CacheSlot] {
         if self.unwritten.is_none() {
-            let mut places = [&self.frozen[..], &self.dirty[..]].concat();
-            places.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
-            places.dedup();
-            self.unwritten = Some(places);
+            let mut slot_ids = [&self.frozen[..], &self.dirty[..]].concat();
+            slot_ids.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
+            slot_ids.dedup();
+            self.unwritten = Some(slot_ids);
         }
         self.unwritten.as_deref().unwrap_or_default()
     }
@@ -431,7 +431,7 @@ impl RecordCache {
     /// Returns all changes that are not written yet, for a query snapshot.
     pub(super) fn look(&mut self) -> Unwritten {
         if self.seen.frozen.is_none() && !self.frozen.is_empty() {
-            let frozen = self.frozen.iter().map(|place| self.filled(*place));
+            let frozen = self.frozen.iter().map(|slot_id| self.filled(*slot_id));
             let unchanged = frozen.filter(|slot| slot.changed != self.generation);
             let changes = unchanged.map(Slot::change).collect();
             self.seen.frozen = Some(Version::new(None, changes));
@@ -448,9 +448,9 @@ impl RecordCache {
     }
 
     fn take_unseen(&mut self) -> Vec<Change> {
-        let places = std::mem::take(&mut self.unseen);
-        let changes = places.into_iter().map(|place| {
-            let slot = self.slot(place);
+        let slot_ids = std::mem::take(&mut self.unseen);
+        let changes = slot_ids.into_iter().map(|slot_id| {
+            let slot = self.slot(slot_id);
             slot.is_unseen = false;
             slot.change()
         });
@@ -458,24 +458,24 @@ impl RecordCache {
     }
 
     /// Returns the key of a slot.
-    pub(super) fn key(&self, place: CacheSlot) -> &InstanceKey {
-        &self.filled(place).key
+    pub(super) fn key(&self, slot_id: CacheSlot) -> &InstanceKey {
+        &self.filled(slot_id).key
     }
 
     /// Returns key and record of an unwritten change; `None` if the record was removed.
-    pub(super) fn change(&self, place: CacheSlot) -> (&InstanceKey, Option<&Record>) {
-        let slot = self.filled(place);
+    pub(super) fn change(&self, slot_id: CacheSlot) -> (&InstanceKey, Option<&Record>) {
+        let slot = self.filled(slot_id);
         (&slot.key, slot.record.as_ref())
     }
 
     /// Returns the record of a slot without counting this as a use; `None` if it was removed.
-    pub(super) fn peek(&self, place: CacheSlot) -> Option<CachedRecord> {
-        self.filled(place).resident()
+    pub(super) fn peek(&self, slot_id: CacheSlot) -> Option<CachedRecord> {
+        self.filled(slot_id).cached()
     }
 
     /// Returns the status of an instance that clients see; `None` if it was removed, and for entities.
-    pub(super) fn status(&self, place: CacheSlot) -> Option<Status> {
-        let slot = self.filled(place);
+    pub(super) fn status(&self, slot_id: CacheSlot) -> Option<Status> {
+        let slot = self.filled(slot_id);
         match &slot.record {
             Some(record) => record.status(),
             None => slot.current_encoding().and(slot.stored)?.status(),
@@ -483,42 +483,42 @@ impl RecordCache {
     }
 
     /// Returns a record if it is decoded, as all are that have changed since the last checkpoint.
-    pub(super) fn decoded(&self, place: CacheSlot) -> Option<&Record> {
-        self.filled(place).record.as_ref()
+    pub(super) fn decoded(&self, slot_id: CacheSlot) -> Option<&Record> {
+        self.filled(slot_id).record.as_ref()
     }
 
     /// Returns all records in memory, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&InstanceKey, Option<CachedRecord>)> {
         let slots = self.slots.iter().flatten();
-        slots.map(|slot| (&slot.key, slot.resident()))
+        slots.map(|slot| (&slot.key, slot.cached()))
     }
 
-    fn filled(&self, place: CacheSlot) -> &Slot {
-        self.slots[place.0 as usize]
+    fn filled(&self, slot_id: CacheSlot) -> &Slot {
+        self.slots[slot_id.0 as usize]
             .as_ref()
-            .expect("a place is a filled slot")
+            .expect("the slot is filled")
     }
 
-    fn slot(&mut self, place: CacheSlot) -> &mut Slot {
-        self.slots[place.0 as usize]
+    fn slot(&mut self, slot_id: CacheSlot) -> &mut Slot {
+        self.slots[slot_id.0 as usize]
             .as_mut()
-            .expect("a place is a filled slot")
+            .expect("the slot is filled")
     }
 
     /// Marks a slot as used and changed.
-    fn touch(&mut self, place: CacheSlot) {
+    fn touch(&mut self, slot_id: CacheSlot) {
         let generation = self.generation;
-        let slot = self.slot(place);
+        let slot = self.slot(slot_id);
         slot.recent = true;
         slot.in_use = true;
         let is_unseen = std::mem::replace(&mut slot.is_unseen, true);
         let changed = std::mem::replace(&mut slot.changed, generation);
         let bytes = slot.bytes;
         if !is_unseen {
-            self.unseen.push(place);
+            self.unseen.push(slot_id);
         }
         if changed != generation {
-            self.dirty.push(place);
+            self.dirty.push(slot_id);
             self.dirty_bytes += bytes;
             self.unwritten = None;
         }
@@ -527,10 +527,10 @@ impl RecordCache {
     fn fill(&mut self, slot: Slot) -> CacheSlot {
         let key = slot.key.clone();
         self.bytes += slot.bytes;
-        let place = match self.free.pop() {
-            Some(place) => {
-                self.slots[place.0 as usize] = Some(slot);
-                place
+        let slot_id = match self.free.pop() {
+            Some(slot_id) => {
+                self.slots[slot_id.0 as usize] = Some(slot);
+                slot_id
             }
             None => {
                 let next = u32::try_from(self.slots.len()).expect("memory ends long before");
@@ -538,27 +538,27 @@ impl RecordCache {
                 CacheSlot(next)
             }
         };
-        self.places.insert(key, place);
-        place
+        self.by_key.insert(key, slot_id);
+        slot_id
     }
 
-    fn vacate(&mut self, place: CacheSlot) {
-        let slot = self.slots[place.0 as usize]
+    fn vacate(&mut self, slot_id: CacheSlot) {
+        let slot = self.slots[slot_id.0 as usize]
             .take()
-            .expect("a place is a filled slot");
+            .expect("the slot is filled");
         self.bytes -= slot.bytes;
-        self.places.remove(&slot.key);
-        self.free.push(place);
+        self.by_key.remove(&slot.key);
+        self.free.push(slot_id);
     }
 
     /// Evicts instances that have just ended and been written unless the cache is small, because they are rarely needed
     /// again. Live instances then stay in memory, and new ones reuse memory that is still in the processor's cache.
     fn let_go(&mut self, ended: &[CacheSlot]) {
-        for place in ended {
+        for slot_id in ended {
             if self.bytes <= self.goal().min(KEEP_ENDED_BELOW) {
                 return;
             }
-            self.vacate(*place);
+            self.vacate(*slot_id);
             self.has_all = false;
         }
     }
@@ -595,8 +595,9 @@ impl RecordCache {
                 continue;
             };
             if slot.changed == WRITTEN && chosen(slot) {
-                let place = CacheSlot(u32::try_from(self.hand).expect("places are 32 bits"));
-                self.vacate(place);
+                let slot_id =
+                    CacheSlot(u32::try_from(self.hand).expect("slot indexes are 32 bits"));
+                self.vacate(slot_id);
                 self.has_all = false;
             }
         }

@@ -233,7 +233,7 @@ fn put_record(frozen: &FrozenRecord, batch: &mut RowBatch) -> Result<WrittenReco
             batch.delete(&keys::instance::record(&frozen.key));
         }
         return Ok(WrittenRecord {
-            place: frozen.place,
+            slot_id: frozen.slot_id,
             stored: None,
         });
     };
@@ -251,7 +251,7 @@ fn put_record(frozen: &FrozenRecord, batch: &mut RowBatch) -> Result<WrittenReco
         "the decoded record equals the encoded one"
     );
     Ok(WrittenRecord {
-        place: frozen.place,
+        slot_id: frozen.slot_id,
         stored: Some((encoded, decoded)),
     })
 }

@@ -55,36 +55,36 @@ impl Counters {
     }
 
     /// Must be called before the engine gets a record for changing it.
-    pub(super) fn begin_change(&mut self, place: CacheSlot, record_cache: &mut RecordCache) {
-        if matches!(self.changing, Some((changing, ..)) if changing == place) {
+    pub(super) fn begin_change(&mut self, slot_id: CacheSlot, record_cache: &mut RecordCache) {
+        if matches!(self.changing, Some((changing, ..)) if changing == slot_id) {
             return;
         }
         self.end_change(record_cache);
-        let name = self.name_at(place, record_cache);
+        let name = self.name_at(slot_id, record_cache);
         self.changing = record_cache
-            .status(place)
-            .map(|status| (place, status, name));
+            .status(slot_id)
+            .map(|status| (slot_id, status, name));
     }
 
     /// Returns the name under which a record in memory is counted as running.
     pub(super) fn name_at(
         &self,
-        place: CacheSlot,
+        slot_id: CacheSlot,
         record_cache: &mut RecordCache,
     ) -> Option<Arc<str>> {
-        if record_cache.status(place)?.is_terminal() || !self.names.is_counting() {
+        if record_cache.status(slot_id)?.is_terminal() || !self.names.is_counting() {
             return None;
         }
-        Some(record_cache.get(place)?.as_instance()?.name.clone())
+        Some(record_cache.get(slot_id)?.as_instance()?.name.clone())
     }
 
     /// Counts the instance that the engine has changed last. Must be called before the counts are read, and before the
-    /// record is replaced, removed or moved to another place.
+    /// record is replaced, removed or moved to another slot.
     pub(super) fn end_change(&mut self, record_cache: &RecordCache) {
-        if let Some((place, before, name)) = self.changing.take() {
-            let key = record_cache.key(place);
-            self.replace(key.hub, Some(before), record_cache.status(place));
-            let after = self.names.name_of(record_cache.decoded(place));
+        if let Some((slot_id, before, name)) = self.changing.take() {
+            let key = record_cache.key(slot_id);
+            self.replace(key.hub, Some(before), record_cache.status(slot_id));
+            let after = self.names.name_of(record_cache.decoded(slot_id));
             self.names.replace(key.hub, name, after);
         }
     }
@@ -112,8 +112,8 @@ impl PartitionTables {
     pub(super) fn verify_counts(&mut self) -> Result<(), TableFault> {
         let record_cache = &self.record_cache;
         let mut found = count_indexed(&*self.rows, |key| record_cache.find(key).is_none())?;
-        for (key, resident) in record_cache.iter() {
-            let record = resident.map(|it| it.into_record(key)).transpose()?;
+        for (key, cached) in record_cache.iter() {
+            let record = cached.map(|it| it.into_record(key)).transpose()?;
             if let Some(status) = record.and_then(|record| record.status()) {
                 found.add(key.hub, status, 1);
             }

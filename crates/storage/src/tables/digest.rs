@@ -43,9 +43,9 @@ impl PartitionTables {
     }
 
     fn digest_records(&self, digest: &mut Digest) -> Result<(), TableFault> {
-        for (key, resident) in self.record_cache.iter() {
-            let Some(resident) = resident else { continue };
-            digest.add(&keys::instance::record(key), |out| match resident {
+        for (key, cached) in self.record_cache.iter() {
+            let Some(cached) = cached else { continue };
+            digest.add(&keys::instance::record(key), |out| match cached {
                 CachedRecord::Decoded(record) => out.extend_from_slice(&record.encode()),
                 CachedRecord::Encoded(encoded) => out.extend_from_slice(&encoded),
             });

@@ -42,16 +42,16 @@ impl UnwrittenRuns {
             Some(run) => run.clone(),
             None => decode(key, rows.get(&key.encode())?)?,
         };
-        run.ok_or_else(|| fault(place(key), "the row is missing"))
+        run.ok_or_else(|| fault(location(key), "the row is missing"))
     }
 }
 
 fn decode(key: &RunKey, row: Option<Bytes>) -> Result<Option<Bytes>, TableFault> {
     let run = row.map(records::decode_history_run).transpose();
-    run.map_err(|corrupt| fault(place(key), corrupt))
+    run.map_err(|corrupt| fault(location(key), corrupt))
 }
 
-fn place(key: &RunKey) -> String {
+fn location(key: &RunKey) -> String {
     format!(
         "history {:?} {} {}",
         key.instance, key.execution, key.number
@@ -97,7 +97,7 @@ impl Runs {
                 decode(&key, record)?
             }
         };
-        run.ok_or_else(|| fault(place(&key), "the row is missing"))
+        run.ok_or_else(|| fault(location(&key), "the row is missing"))
     }
 
     /// Returns the runs that a snapshot cannot read from rows. No record refers to a removed run, so removals are not copied.

@@ -64,8 +64,8 @@ impl PartitionTables {
     fn needed_to_delete(&mut self, key: &InstanceKey, needs_payloads: bool) -> Option<Needed> {
         let needs_history = self.purge_reads_payloads(key.hub);
         match self.record_cache.find(key) {
-            Some(place) if needs_history => {
-                let mut runs = sealed_runs(key, self.record_cache.get(place)?);
+            Some(slot_id) if needs_history => {
+                let mut runs = sealed_runs(key, self.record_cache.get(slot_id)?);
                 // The stored version of a changed run is stale.
                 runs.retain(|run| !self.runs.is_changed(run));
                 (!runs.is_empty()).then_some(Needed::History(runs))

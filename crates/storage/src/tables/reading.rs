@@ -32,7 +32,7 @@ impl PartitionTables {
     /// The read includes all entries applied before this call, because a record that is not in memory has been written.
     pub fn read(&self, key: &InstanceKey) -> Reading {
         let source = match self.record_cache.find(key) {
-            Some(place) => Source::Memory(self.record_cache.peek(place)),
+            Some(slot_id) => Source::Memory(self.record_cache.peek(slot_id)),
             None if self.record_cache.has_all() => Source::Memory(None),
             None => Source::Rows(Arc::clone(&self.rows)),
         };
@@ -50,8 +50,8 @@ impl Reading {
     /// [`TableFault`] if its row cannot be read.
     pub fn view(self) -> Result<Option<InstanceView>, TableFault> {
         let record = match self.source {
-            Source::Memory(resident) => {
-                let record = resident.map(|it| it.into_record(&self.key));
+            Source::Memory(cached) => {
+                let record = cached.map(|it| it.into_record(&self.key));
                 record.transpose()?
             }
             Source::Rows(rows) => {

@@ -150,8 +150,8 @@ impl PartitionTables {
                     .add(class.name, rows);
             }
         }
-        for place in self.record_cache.unwritten().to_vec() {
-            let (key, record) = self.record_cache.change(place);
+        for slot_id in self.record_cache.unwritten().to_vec() {
+            let (key, record) = self.record_cache.change(slot_id);
             let before = names.name_of(read_record(&*view, key)?.as_ref());
             names.replace(key.hub, before, names.name_of(record));
         }
@@ -173,7 +173,7 @@ mod tests {
         names.add("late".into(), 1);
         assert_eq!((names.others, names.counts.get("late")), (2, None));
         names.add("0".into(), 1);
-        assert_eq!(names.counts["0"], 1, "it has kept its place");
+        assert_eq!(names.counts["0"], 1, "it has kept its slot");
         for name in ["0", "late", "late"] {
             names.remove(name);
         }

@@ -50,8 +50,8 @@ impl PartitionTables {
 
     /// Returns the instances and entities with changes that no completed checkpoint has.
     pub fn unwritten_keys(&mut self) -> BTreeSet<InstanceKey> {
-        let places = self.record_cache.unwritten().to_vec();
-        let records = places.into_iter().map(|it| self.record_cache.key(it));
+        let slot_ids = self.record_cache.unwritten().to_vec();
+        let records = slot_ids.into_iter().map(|it| self.record_cache.key(it));
         let lists = self
             .lists
             .changed()

@@ -38,7 +38,7 @@ enum Step {
         instance: u8,
         delay: u64,
     },
-    /// Answers a turn with this many activities and timers, or ends the execution in one of two ways.
+    /// Completes a turn with this many activities and timers, or ends the execution in one of two ways.
     Turn {
         instance: u8,
         steps: i32,
@@ -249,14 +249,14 @@ impl World {
             _ => None,
         });
         let ids = self.numbers as i32 * 1_000..;
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: ids
                 .zip(actions)
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
             ..TurnResponse::default()
         };
-        let turn = decide(&turn.context, answer, self.now, &mut || {
+        let turn = decide(&turn.context, response, self.now, &mut || {
             ExecutionId::new(self.numbers.to_string())
         });
         self.run(Command::CompleteTurn(Box::new(turn)));

@@ -125,7 +125,7 @@ impl<'a> Update<'a> {
                 stored.extend(self.find(&entry)?);
             }
             for entry in entries(new, old) {
-                wanted.insert(self.place(entry)?);
+                wanted.insert(self.row_for(entry)?);
             }
         }
         let view = self.view;
@@ -140,7 +140,7 @@ impl<'a> Update<'a> {
                 }
                 let staying = new.filter(|_| change.is_none_or(|it| !it.hides(number)));
                 if let Some(entry) = staying.and_then(|it| it.spilled_entry(key, number, &row)) {
-                    wanted.insert(self.place(entry)?);
+                    wanted.insert(self.row_for(entry)?);
                 }
                 Ok(())
             };
@@ -159,7 +159,7 @@ impl<'a> Update<'a> {
             }
             for (number, row) in change.into_iter().flat_map(ListChange::added) {
                 if let Some(entry) = new.and_then(|it| it.spilled_entry(key, number, row)) {
-                    wanted.insert(self.place(entry)?);
+                    wanted.insert(self.row_for(entry)?);
                 }
             }
         }
@@ -224,7 +224,7 @@ impl<'a> Update<'a> {
     }
 
     /// Returns the row as which an entry has to be stored.
-    fn place(&mut self, entry: Entry<'_>) -> Result<Row, TableFault> {
+    fn row_for(&mut self, entry: Entry<'_>) -> Result<Row, TableFault> {
         Ok(match entry {
             Entry::Alarm(alarm) => Row::Alarm(alarm),
             Entry::Class(entry) => match entry.start().filter(|it| it.at > self.now) {

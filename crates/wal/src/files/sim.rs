@@ -313,17 +313,17 @@ impl Inode {
     }
 
     fn sync(&mut self, outcome: Durability) {
-        for (_, fate) in self
+        for (_, durability) in self
             .changes
             .iter_mut()
-            .filter(|(_, fate)| *fate == Durability::Unsynced)
+            .filter(|(_, durability)| *durability == Durability::Unsynced)
         {
-            *fate = outcome;
+            *durability = outcome;
         }
         let settled = self
             .changes
             .iter()
-            .take_while(|(_, fate)| *fate == Durability::Synced)
+            .take_while(|(_, durability)| *durability == Durability::Synced)
             .count();
         for (change, _) in self.changes.drain(..settled) {
             change.apply(&mut self.durable, |_| true);
@@ -333,8 +333,8 @@ impl Inode {
     /// Drops cached changes whose sync failed, so that reads return the content on disk.
     fn forget(&mut self) {
         self.content = self.durable.clone();
-        for (change, fate) in &self.changes {
-            if *fate != Durability::Forsaken {
+        for (change, durability) in &self.changes {
+            if *durability != Durability::Forsaken {
                 change.apply(&mut self.content, |_| true);
             }
         }
@@ -343,9 +343,9 @@ impl Inode {
     fn lose_power(&mut self, dice: &mut Dice) {
         // All changes survive, none does, or chance decides for each sector.
         let luck = dice.below(4);
-        for (change, fate) in self.changes.drain(..) {
+        for (change, durability) in self.changes.drain(..) {
             change.apply(&mut self.durable, |_| match luck {
-                _ if fate == Durability::Synced => true,
+                _ if durability == Durability::Synced => true,
                 0 => false,
                 1 => true,
                 _ => dice.next() & 1 == 1,

@@ -173,7 +173,7 @@ fn live(seed: u64, config: &Config) -> (SimFiles, Vec<Stats>) {
             fill(&mut dice, &files, 12);
         }
         let mut node = open(&files, config)
-            .unwrap_or_else(|error| panic!("seed {seed}, life {life}: refused: {error}"));
+            .unwrap_or_else(|error| panic!("seed {seed}, life {life}: rejected: {error}"));
         let found = possible.iter().rposition(|model| matching(model, &node));
         let Some(found) = found else {
             panic!("seed {seed}, life {life}: acknowledged operations are gone")

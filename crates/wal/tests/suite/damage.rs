@@ -200,7 +200,7 @@ fn zeros_from_any_sector_to_the_end_are_rejected() {
 }
 
 #[test]
-fn a_sector_or_batch_written_to_the_wrong_place_is_rejected_or_harmless() {
+fn a_sector_or_batch_written_to_the_wrong_location_is_rejected_or_harmless() {
     let (files, expected) = stopped(Stop::Closed);
     let paths = segments(&files);
     for (from, to) in paths
@@ -272,7 +272,7 @@ fn a_deleted_new_segment_is_detected_after_any_power_loss() {
         let damaged = files.fork();
         damaged.crash(seed);
         damaged.delete(&segments(&damaged)[1]);
-        let error = Node::open(&damaged).expect_err("refused");
+        let error = Node::open(&damaged).expect_err("rejected");
         assert!(
             matches!(
                 error,
@@ -293,7 +293,7 @@ fn a_node_that_ran_before_notices_that_nothing_is_left() {
         must_exist: true,
         ..config()
     };
-    let error = Node::open_with(&files, config).expect_err("refused");
+    let error = Node::open_with(&files, config).expect_err("rejected");
     assert!(
         matches!(
             error,
@@ -330,7 +330,7 @@ fn an_index_that_no_entry_can_have_is_rejected() {
         Node::open(&files).expect("a first start").close();
         let segment = forged_segment(IDENTITY, 8 << 10, &bodies);
         files.replace(&segments(&files)[0], segment);
-        let error = Node::open(&files).expect_err("refused");
+        let error = Node::open(&files).expect_err("rejected");
         assert!(
             matches!(&error, OpenError::Damaged { reason, .. } if reason.contains("index")),
             "{error}"
@@ -406,7 +406,7 @@ fn another_nodes_files_are_rejected() {
         },
     ] {
         let error = Wal::open_unthreaded(config(), other, std::sync::Arc::new(files.fork()))
-            .expect_err("refused");
+            .expect_err("rejected");
         assert!(
             matches!(&error, OpenError::WrongIdentity { expected, found, .. }
             if *expected == other && *found == IDENTITY)
@@ -419,8 +419,8 @@ fn another_nodes_files_are_rejected() {
                 .expect("a first start"),
         );
         mixed.replace(&watermark(), fresh.content(&watermark()));
-        let error =
-            Wal::open_unthreaded(config(), other, std::sync::Arc::new(mixed)).expect_err("refused");
+        let error = Wal::open_unthreaded(config(), other, std::sync::Arc::new(mixed))
+            .expect_err("rejected");
         assert!(
             matches!(
                 error,

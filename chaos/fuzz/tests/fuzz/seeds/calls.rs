@@ -12,7 +12,7 @@ use prost::Message;
 use prost_types::Timestamp;
 
 use super::Seed;
-use super::commands::{answer, batch_result};
+use super::commands::{batch_result, response};
 
 pub(super) fn seeds() -> Vec<Seed> {
     calls()
@@ -219,7 +219,7 @@ fn messages(call: &str) -> Vec<Vec<u8>> {
                     span_id: text("b7ad6b7169203331"),
                     span_start_time: at(1_700_000_000),
                 }),
-                ..answer(super::commands::every_action())
+                ..response(super::commands::every_action())
             },
         ]),
         "CompleteEntityTask" => encoded([&EntityBatchResult {

@@ -40,7 +40,7 @@ impl Story {
 
     /// Takes the first turn that is ready, and completes it with these actions.
     fn turn(self, actions: Vec<Action>) -> Self {
-        let message = answer(actions).encode_to_vec();
+        let message = response(actions).encode_to_vec();
         self.then(Step::Turn, |out| out.u8(0).chunk(&message))
     }
 
@@ -135,7 +135,8 @@ pub(super) fn seeds() -> Vec<Seed> {
             .turn(every_action())
             .deliver()
             .then(Step::LateTurn, |out| {
-                out.u8(0).chunk(&answer(vec![complete(1)]).encode_to_vec())
+                out.u8(0)
+                    .chunk(&response(vec![complete(1)]).encode_to_vec())
             })
             .plain(Step::Timers)
             .plain(Step::Release)
@@ -170,7 +171,7 @@ pub(super) fn seeds() -> Vec<Seed> {
     seeds
 }
 
-pub(super) fn answer(actions: Vec<Action>) -> OrchestratorResponse {
+pub(super) fn response(actions: Vec<Action>) -> OrchestratorResponse {
     let numbered = (1..).zip(actions).map(|(id, action)| OrchestratorAction {
         id,
         orchestrator_action_type: Some(action),

@@ -235,7 +235,7 @@ pub(crate) fn sift(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), T
     Ok(())
 }
 
-/// Returns those of the `kept` messages that the new execution gets, in their order of arrival. Results count only if they answer an
+/// Returns those of the `kept` messages that the new execution gets, in their order of arrival. Results count only if they belong to an
 /// open activity or call, which they close in `past`.
 pub(super) fn release(
     kept: Vec<InboxMessage>,

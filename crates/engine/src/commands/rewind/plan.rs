@@ -93,7 +93,7 @@ pub enum Condition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OverdueTimer {
     /// Index of its event in the history.
-    pub place: usize,
+    pub index: usize,
     /// When it was due.
     pub due: Timestamp,
 }
@@ -212,7 +212,7 @@ fn planned_child(
         task_id: child.id,
         instance: child.instance,
         name: child.name,
-        place: repeat.place,
+        index: repeat.place,
         failure: repeat.failure,
         condition: repeat.condition,
         call,
@@ -334,7 +334,7 @@ fn overdue_timers(events: &[Bytes], cut: &Cut, past: &Past, now: Timestamp) -> V
             true => is_beside_start || cut.last_turn.contains(&index),
             false => past.timers.get(&id) == Some(&due) || (index < since && fired.contains(&id)),
         };
-        (returns && due <= now).then_some(OverdueTimer { place: index, due })
+        (returns && due <= now).then_some(OverdueTimer { index, due })
     });
     timers.collect()
 }

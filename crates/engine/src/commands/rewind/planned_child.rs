@@ -21,7 +21,7 @@ pub struct PlannedChild {
     /// Its name.
     pub name: Arc<str>,
     /// Index in the history of the event that started it.
-    pub place: usize,
+    pub index: usize,
     /// The innermost error with which it has failed, according to the parent's history.
     pub failure: Option<Cause>,
     /// The condition under which the parent waits for it or starts it again.

@@ -129,7 +129,7 @@ impl Undoable {
         let children = plan
             .children
             .iter()
-            .filter(|it| it.place < self.end && it.failure.is_none());
+            .filter(|it| it.index < self.end && it.failure.is_none());
         let mut repeated = BTreeMap::<&str, usize>::new();
         for name in repeats
             .map(|it| &it.name)

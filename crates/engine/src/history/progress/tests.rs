@@ -184,7 +184,7 @@ fn an_event_is_ignored_if_nothing_follows_and_its_name_never_had_an_effect() {
 }
 
 #[test]
-fn entities_are_awaited_until_they_have_answered() {
+fn entities_are_awaited_until_they_have_responded() {
     let at = |seconds| AT + Duration::from_secs(seconds);
     let call = |request_id, target, scheduled| {
         let text = OperationText {

@@ -11,7 +11,7 @@
 //! each turn, activity and batch that is handed out, and the receivers of pending messages. At the end of a run, all
 //! pending messages are delivered, and all due work is compared.
 //!
-//! The driver makes the choices that the server is free to make, the same for both sides: which worker answers next,
+//! The driver makes the choices that the server is free to make, the same for both sides: which worker responds next,
 //! which timer fires, and when a message between two partitions arrives. In the model, each message arrives exactly
 //! once: immediately within a partition, otherwise in the order of sending for each sender and receiver. In the engine,
 //! messages are also repeated, held back, delivered after a gap, and sent again after a crash.

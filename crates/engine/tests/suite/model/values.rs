@@ -328,9 +328,9 @@ pub(crate) enum Deed {
     },
 }
 
-/// A worker's answer to a turn.
+/// A worker's response to a turn.
 #[derive(Clone, Debug)]
-pub(crate) struct TurnAnswer {
+pub(crate) struct TurnResponse {
     pub(crate) acts: Vec<Act>,
     pub(crate) custom_status: Text,
     /// Number of messages that were consumed; `None` for all.
@@ -344,7 +344,7 @@ pub(crate) enum Finish {
     Failed(String),
 }
 
-/// A worker's answer to a batch of operations.
+/// A worker's response to a batch of operations.
 #[derive(Clone, Debug)]
 pub(crate) struct BatchResponse {
     /// Results of the first operations, in order.

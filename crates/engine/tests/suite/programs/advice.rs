@@ -105,16 +105,17 @@ impl Player {
                 .instance(name)
                 .map(|it| InstanceView::of(&key, it));
             let is_certain = is_certain && child.condition == Condition::Always;
-            let fate = child.fate(&self.world.cluster.view(id), view.as_ref());
-            if matches!(fate, ChildOutcome::StartsAgain(_))
+            let outcome = child.fate(&self.world.cluster.view(id), view.as_ref());
+            if matches!(outcome, ChildOutcome::StartsAgain(_))
                 || child.condition == Condition::IfReachedLater
             {
                 self.announced.restarts.insert(child.name.to_string());
             }
-            if matches!(fate, ChildOutcome::Rewound | ChildOutcome::Reopened) {
+            if matches!(outcome, ChildOutcome::Rewound | ChildOutcome::Reopened) {
                 self.announce(name, &child.options(), is_certain);
-                rewound
-                    .extend((is_certain && fate == ChildOutcome::Rewound).then(|| name.to_owned()));
+                rewound.extend(
+                    (is_certain && outcome == ChildOutcome::Rewound).then(|| name.to_owned()),
+                );
             }
         }
         rewound

@@ -4,7 +4,7 @@
 //! ```text
 //! program.rs         the steps of an orchestration, as drawn by proptest
 //! advice.rs          follows the advice for failed instances, and reopens others: exactly the plan's steps run again
-//! orchestrator.rs    replays a history event by event, as SDKs do, and checks that each decision is in its place
+//! orchestrator.rs    replays a history event by event, as SDKs do, and checks that each decision is at its position
 //! trees.rs           trees of instances that are rewound in any order: no step succeeds twice
 //! world.rs           workers that complete work in any order until everything has ended
 //! ```

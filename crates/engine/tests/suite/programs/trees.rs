@@ -35,7 +35,7 @@ struct Case {
 /// A number picks one of the possibilities.
 #[derive(Clone, Copy, Debug)]
 enum Move {
-    /// A worker takes a turn, answers one, or finishes an activity.
+    /// A worker takes a turn, completes one, or finishes an activity.
     Work(usize),
     /// A partition gets the next message from another one, together with those that it has got before.
     Ship(usize),
@@ -169,7 +169,7 @@ impl Tree {
     fn work(&mut self, work: &Work) {
         match work {
             Work::Turn(key) => match self.leased.remove(key) {
-                Some(turn) => self.answer(&turn),
+                Some(turn) => self.respond(&turn),
                 None => {
                     let turn = self.cluster.take(key.id.as_str());
                     self.leased.extend(turn.map(|turn| (key.clone(), turn)));
@@ -179,7 +179,7 @@ impl Tree {
         }
     }
 
-    fn answer(&mut self, turn: &Turn) {
+    fn respond(&mut self, turn: &Turn) {
         let name = &*turn.context.name;
         let program = &self.programs[name];
         let mut actions = decide(program, name, self.manner, turn);
@@ -210,11 +210,11 @@ impl Tree {
             }
             actions.push(end);
         }
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions,
             ..TurnResponse::default()
         };
-        self.cluster.answer(turn, answer);
+        self.cluster.respond(turn, response);
     }
 
     fn finish(&mut self, key: &InstanceKey, seq: u64) {

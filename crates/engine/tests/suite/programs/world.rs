@@ -219,11 +219,11 @@ impl World {
             });
         }
         let actions = decide(&self.programs[&**name], name, self.manner, &turn);
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions,
             ..TurnResponse::default()
         };
-        assert_eq!(self.cluster.answer(&turn, answer).reply, Reply::Done);
+        assert_eq!(self.cluster.respond(&turn, response).reply, Reply::Done);
     }
 
     fn finish_activity(&mut self, key: &InstanceKey, seq: u64) {
@@ -261,11 +261,11 @@ impl World {
                 false => OperationResult::Completed(None),
             });
         }
-        let answer = BatchResponse {
+        let response = BatchResponse {
             results,
             ..BatchResponse::default()
         };
-        let BatchDecision::Commit(complete) = self.cluster.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = self.cluster.judge(&batch.context, response) else {
             panic!("everything was done");
         };
         self.apply(key, Command::CompleteBatch(complete));

@@ -51,7 +51,7 @@ pub(crate) fn check(before: &MemTables, after: &MemTables, command: &Command, ou
     );
 }
 
-/// SYS-2: a stale answer or a rejected request changes nothing but the time, and drops the requests that are too old at
+/// SYS-2: a stale response or a rejected request changes nothing but the time, and drops the requests that are too old at
 /// that time.
 fn rejection_changes_nothing(before: &MemTables, after: &MemTables, reply: &Reply) {
     let rejected = match reply {
@@ -200,7 +200,7 @@ fn results_were_scheduled(history: &[HistoryEvent]) {
     }
 }
 
-/// SYS-5, first half: committed events stay in their places.
+/// SYS-5, first half: committed events stay at their positions.
 fn history_only_grows(
     before: &MemTables,
     after: &MemTables,

@@ -58,10 +58,10 @@ impl World {
         Some(batch)
     }
 
-    /// Answers an old batch, unless its record may have been deleted since.
-    pub(super) fn answer_old_batch(&mut self, pick: usize, work: &BatchWork) {
+    /// Responds to an old batch, unless its record may have been deleted since.
+    pub(super) fn respond_to_old_batch(&mut self, pick: usize, work: &BatchWork) {
         if let Some(batch) = self.old_batch(pick) {
-            self.answer_batch(&batch, work);
+            self.respond_to_batch(&batch, work);
         }
     }
 
@@ -80,9 +80,9 @@ impl World {
         (clock < taken + RECENT_WINDOW).then_some(batch)
     }
 
-    pub(super) fn answer_batch(&mut self, batch: &Batch, work: &BatchWork) {
-        let answer = worker::work_off(batch, work, self.cluster.now);
-        match self.cluster.judge(&batch.context, answer) {
+    pub(super) fn respond_to_batch(&mut self, batch: &Batch, work: &BatchWork) {
+        let response = worker::work_off(batch, work, self.cluster.now);
+        match self.cluster.judge(&batch.context, response) {
             BatchDecision::Commit(complete) => self.complete_batch(batch, *complete),
             BatchDecision::Again | BatchDecision::Later(_) => {
                 assert_eq!(work.done.min(batch.events.len()), 0);
@@ -132,7 +132,7 @@ impl World {
         };
         for key in self.ready_batches() {
             if let Some(batch) = self.cluster.take_batch(key.id.as_str()) {
-                self.answer_batch(&batch, &work);
+                self.respond_to_batch(&batch, &work);
             }
         }
     }

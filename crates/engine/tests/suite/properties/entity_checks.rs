@@ -90,7 +90,7 @@ fn line(entity: &Entity) -> Vec<&Operation> {
 }
 
 /// Returns whether both are the same operation. If a rewound caller repeats a call, the operation belongs to the new
-/// execution but keeps its place.
+/// execution but keeps its position.
 fn is_same(one: &Operation, other: &Operation) -> bool {
     let asked_again = match (&one.caller, &other.caller) {
         (Some(one), Some(other)) => one.instance == other.instance,

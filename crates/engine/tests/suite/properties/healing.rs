@@ -44,7 +44,7 @@ impl World {
             for key in self.ready() {
                 // An earlier turn may have ended it.
                 if let Some(turn) = self.cluster.take(key.id.as_str()) {
-                    self.answer(&turn, &TurnWork::of(vec![Choice::UnlockAll]));
+                    self.respond(&turn, &TurnWork::of(vec![Choice::UnlockAll]));
                 }
             }
         }

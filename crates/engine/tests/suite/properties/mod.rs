@@ -2,7 +2,7 @@
 //! messages.
 //!
 //! ```text
-//! worker.rs         random but valid answers to turns and batches
+//! worker.rs         random but valid responses to turns and batches
 //! world.rs          runs the steps; entities.rs those that concern entities
 //! healing.rs        lets everything finish, and checks what is left
 //! checks.rs         invariants after every command; entity_checks.rs those of entities

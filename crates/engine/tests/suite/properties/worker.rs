@@ -210,7 +210,7 @@ fn request(call: bool, target: &str, name: &str, scheduled: Option<Timestamp>) -
     })
 }
 
-/// Returns the worker's answer to a batch. The state counts the completed operations.
+/// Returns the worker's response to a batch. The state counts the completed operations.
 pub(crate) fn work_off(batch: &Batch, work: &BatchWork, now: Timestamp) -> BatchResponse {
     let done = work.done.min(batch.events.len());
     let results = (0..done).map(|_| match work.fails {

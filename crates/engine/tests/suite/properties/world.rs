@@ -114,16 +114,16 @@ impl World {
                 self.once(command, &key);
             }
             Step::TakeTurn { pick } => drop(self.take_turn(*pick)),
-            // This world has no leases, so any turn, activity or batch may be answered at any time.
+            // This world has no leases, so any turn, activity or batch may be completed at any time.
             Step::Abandon { .. } => {}
-            Step::AnswerTurn { pick, work } | Step::StaleTurn { pick, work } => {
+            Step::CompleteTurn { pick, work } | Step::StaleTurn { pick, work } => {
                 if let Some(turn) = pick_from(&self.turns, *pick).cloned() {
-                    self.answer(&turn, work);
+                    self.respond(&turn, work);
                 }
             }
             Step::Turn { pick, work } => {
                 if let Some(turn) = self.take_turn(*pick) {
-                    self.answer(&turn, work);
+                    self.respond(&turn, work);
                 }
             }
             Step::FinishTask { pick, fails } => self.finish_some(*pick, *fails),
@@ -150,12 +150,12 @@ impl World {
                 delay,
             } => self.signal(*pick, *request, *delay),
             Step::TakeBatch { pick } => drop(self.take_batch(*pick)),
-            Step::AnswerBatch { pick, work } | Step::StaleBatch { pick, work } => {
-                self.answer_old_batch(*pick, work)
+            Step::CompleteBatch { pick, work } | Step::StaleBatch { pick, work } => {
+                self.respond_to_old_batch(*pick, work)
             }
             Step::Batch { pick, work } => {
                 if let Some(batch) = self.take_batch(*pick) {
-                    self.answer_batch(&batch, work);
+                    self.respond_to_batch(&batch, work);
                 }
             }
             Step::GiveUpBatch { pick } => self.give_up(*pick),
@@ -436,14 +436,14 @@ impl World {
         Some(turn)
     }
 
-    pub(super) fn answer(&mut self, turn: &Turn, work: &TurnWork) {
+    pub(super) fn respond(&mut self, turn: &Turn, work: &TurnWork) {
         let now = self.cluster.now;
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: worker::decide(turn, work, now),
             events_processed: work.processed,
             ..TurnResponse::default()
         };
-        let command = decide(&turn.context, answer, now, &mut || self.cluster.fresh());
+        let command = decide(&turn.context, response, now, &mut || self.cluster.fresh());
         self.apply_at_home(Command::CompleteTurn(Box::new(command)), &turn.context.key);
     }
 

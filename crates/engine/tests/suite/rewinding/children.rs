@@ -128,15 +128,15 @@ fn retried_beside_its_rewind(cluster: &mut Cluster, action: i32, input: &'static
 }
 
 /// Rewinds the parent, and checks that the plan has foretold what becomes of the child. Returns that.
-fn fate(cluster: &mut Cluster) -> ChildOutcome {
+fn checked_outcome(cluster: &mut Cluster) -> ChildOutcome {
     let plan = cluster.plan(PARENT, &RewindOptions::default());
     let [planned] = &plan.expect("no step is named").children[..] else {
         panic!("the parent waits for one child");
     };
     let before = child_view(cluster);
-    let fate = planned.fate(&cluster.view(PARENT), before.as_ref());
-    rewind_expecting(cluster, fate);
-    fate
+    let outcome = planned.fate(&cluster.view(PARENT), before.as_ref());
+    rewind_expecting(cluster, outcome);
+    outcome
 }
 
 fn child_view(cluster: &Cluster) -> Option<InstanceView> {
@@ -146,7 +146,7 @@ fn child_view(cluster: &Cluster) -> Option<InstanceView> {
 
 /// Rewinds the parent, and checks what becomes of the child. The reason for a restart is not visible in the state.
 #[track_caller]
-fn rewind_expecting(cluster: &mut Cluster, fate: ChildOutcome) {
+fn rewind_expecting(cluster: &mut Cluster, outcome: ChildOutcome) {
     let before = child_view(cluster);
     rewind(cluster, PARENT);
     let after = cluster.live(CHILD);
@@ -160,7 +160,7 @@ fn rewind_expecting(cluster: &mut Cluster, fate: ChildOutcome) {
         ["SubOrchestrationInstanceCompleted"],
         ["SubOrchestrationInstanceFailed"],
     );
-    let is_true = match fate {
+    let is_true = match outcome {
         ChildOutcome::Rewound | ChildOutcome::Reopened => {
             !is_untouched && after.replay_pending && is_awaited
         }
@@ -174,11 +174,11 @@ fn rewind_expecting(cluster: &mut Cluster, fate: ChildOutcome) {
     };
     assert!(
         is_true,
-        "{fate:?} was expected; the parent has {told:?}, and the child is {after:?}"
+        "{outcome:?} was expected; the parent has {told:?}, and the child is {after:?}"
     );
 }
 
-/// Checks the fate of a child after a story, by the current rules and by those of release 0.3.
+/// Checks the outcome for a child after a story, by the current rules and by those of release 0.3.
 #[track_caller]
 fn check(story: impl Fn(&mut Cluster), now: ChildOutcome, before_upgrade: ChildOutcome) {
     let after_story = |level| {
@@ -186,7 +186,10 @@ fn check(story: impl Fn(&mut Cluster), now: ChildOutcome, before_upgrade: ChildO
         story(&mut cluster);
         cluster
     };
-    assert_eq!(fate(&mut after_story(FeatureLevel::CURRENT)), now);
+    assert_eq!(
+        checked_outcome(&mut after_story(FeatureLevel::CURRENT)),
+        now
+    );
     // Plans know only the current rules.
     rewind_expecting(&mut after_story(FeatureLevel::V0_3), before_upgrade);
 }
@@ -219,7 +222,7 @@ fn a_child_that_was_rewound_by_itself_keeps_its_results() {
 
 #[test]
 fn a_child_that_has_ended_after_its_parent_reports_that() {
-    for (status, fate) in [
+    for (status, outcome) in [
         (Status::Completed, ChildOutcome::GivesResult),
         (Status::Terminated, ChildOutcome::GivesFailure),
         (Status::Failed, ChildOutcome::Rewound),
@@ -229,7 +232,7 @@ fn a_child_that_has_ended_after_its_parent_reports_that() {
             parent_fails(cluster);
             child_ends(cluster, status);
         };
-        check(story, fate, fate);
+        check(story, outcome, outcome);
     }
 }
 
@@ -241,8 +244,8 @@ fn a_child_that_is_gone_starts_again() {
         let targets = vec![PurgeTarget { key, completed_at }];
         apply(cluster, Command::Purge { targets });
     };
-    let fate = ChildOutcome::StartsAgain(Restart::Purged);
-    check(purged, fate, fate);
+    let outcome = ChildOutcome::StartsAgain(Restart::Purged);
+    check(purged, outcome, outcome);
 
     let displaced = |cluster: &mut Cluster| {
         both_fail(cluster);
@@ -253,8 +256,8 @@ fn a_child_that_is_gone_starts_again() {
         displaced(cluster);
         child_ends(cluster, Status::Completed);
     };
-    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
-    check(ended, fate, fate);
+    let outcome = ChildOutcome::StartsAgain(Restart::Replaced);
+    check(ended, outcome, outcome);
 }
 
 #[test]
@@ -291,8 +294,8 @@ fn a_child_that_has_blocked_a_call_gives_its_result_only_to_an_equal_one() {
         }
     };
     check(story("a"), ChildOutcome::GivesResult, LOST);
-    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
-    check(story("b"), fate, fate);
+    let outcome = ChildOutcome::StartsAgain(Restart::Replaced);
+    check(story("b"), outcome, outcome);
 }
 
 #[test]
@@ -309,8 +312,8 @@ fn a_child_of_an_earlier_generation_gives_no_result() {
         parent_fails(cluster);
         child_ends(cluster, Status::Completed);
     };
-    let fate = ChildOutcome::StartsAgain(Restart::Replaced);
-    check(story, fate, fate);
+    let outcome = ChildOutcome::StartsAgain(Restart::Replaced);
+    check(story, outcome, outcome);
 }
 
 /// Source: Python retries a child under its action id.
@@ -343,14 +346,14 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
     let turn = cluster.take(PARENT).expect("ready");
     succeed(&mut cluster, "Charge");
     wake(&mut cluster, PARENT);
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided {
             id: 6,
             action: end(Status::Failed),
         }],
         ..Default::default()
     };
-    cluster.answer(&turn, answer);
+    cluster.respond(&turn, response);
     succeed(&mut cluster, "Mail");
     fail(&mut cluster, "Print");
     cluster.partitions[0].inline_limit = InlineLimit {
@@ -358,11 +361,11 @@ fn steps_that_succeed_too_late_for_a_failed_instance_do_not_run_again() {
         ..InlineLimit::DEFAULT
     };
     let batch = cluster.take_batch(ENTITY).expect("ready");
-    let answer = BatchResponse {
+    let response = BatchResponse {
         results: vec![OperationResult::Completed(None)],
         ..BatchResponse::default()
     };
-    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&batch.context, response) else {
         panic!("everything was done");
     };
     apply(&mut cluster, Command::CompleteBatch(complete));
@@ -414,14 +417,14 @@ fn kept_of_late_results(count: i32, bytes: usize, early: i32) -> usize {
     for complete in completions.by_ref().take(early as usize) {
         apply(&mut cluster, complete);
     }
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided {
             id: count + 1,
             action: end(Status::Failed),
         }],
         ..Default::default()
     };
-    cluster.answer(&turn, answer);
+    cluster.respond(&turn, response);
     let kept_at_end = cluster.live(PARENT).inbox.len();
     for complete in completions {
         apply(&mut cluster, complete);

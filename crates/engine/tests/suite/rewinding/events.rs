@@ -33,11 +33,11 @@ fn leased(level: FeatureLevel) -> (Cluster, Turn) {
 
 fn end(cluster: &mut Cluster, turn: &Turn, status: Status) {
     let action = complete(status);
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided { id: 9, action }],
         ..TurnResponse::default()
     };
-    assert_eq!(cluster.answer(turn, answer).reply, Reply::Done);
+    assert_eq!(cluster.respond(turn, response).reply, Reply::Done);
 }
 
 fn failed() -> Cluster {
@@ -409,7 +409,7 @@ fn the_blob_of_a_kept_event_survives_the_failure_and_the_rewind_but_not_a_purge(
 #[test]
 fn a_rewind_removes_only_a_suspension_that_has_not_ended() {
     let (mut cluster, turn) = leased(FeatureLevel::CURRENT);
-    cluster.answer(&turn, TurnResponse::default());
+    cluster.respond(&turn, TurnResponse::default());
     let key = Cluster::key("x");
     let suspend = || Command::Suspend {
         key: key.clone(),

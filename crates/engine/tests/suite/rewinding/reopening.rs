@@ -267,11 +267,11 @@ fn with_child() -> Cluster {
     cluster
 }
 
-/// Reopens the order, and checks that its child continues with the shipment. Returns the fate that the plan has foretold.
+/// Reopens the order, and checks that its child continues with the shipment. Returns the outcome that the plan has foretold.
 fn revive(mut cluster: Cluster) -> ChildOutcome {
     let plan = cluster.plan(ORDER, &reopen()).expect("possible");
     let view = InstanceView::of(&Cluster::key("kid"), cluster.live("kid"));
-    let fate = plan.children[0].fate(&cluster.view(ORDER), Some(&view));
+    let outcome = plan.children[0].fate(&cluster.view(ORDER), Some(&view));
     assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
     assert_eq!(cluster.activities("kid"), ["Ship"]);
     assert!(kinds(&mut cluster, "kid").contains(&"TaskCompleted"));
@@ -279,7 +279,7 @@ fn revive(mut cluster: Cluster) -> ChildOutcome {
     cluster.finish("kid", "Ship", 2, Ok(()));
     cluster.turn("kid", vec![(3, complete(Status::Completed))]);
     assert_eq!(cluster.news(ORDER), ["child done 1"]);
-    fate
+    outcome
 }
 
 #[test]
@@ -330,14 +330,14 @@ fn gone_on(level: FeatureLevel, is_recorded: bool, recurse: bool) -> Cluster {
         child("order:0004"),
         activity("Ship"),
     ];
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: (2..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect(),
         ..TurnResponse::default()
     };
-    cluster.answer(&turn, answer);
+    cluster.respond(&turn, response);
     cluster
 }
 

@@ -110,11 +110,11 @@ impl Cluster {
             Ok(()) => OperationResult::Completed(None),
             Err(why) => OperationResult::Failed(event::failure_details("E", why)),
         };
-        let answer = BatchResponse {
+        let response = BatchResponse {
             results: batch.events.iter().map(result).collect(),
             ..BatchResponse::default()
         };
-        let BatchDecision::Commit(complete) = self.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = self.judge(&batch.context, response) else {
             panic!("everything was done");
         };
         self.apply(

@@ -120,7 +120,7 @@ fn of_workers(work: impl Fn() -> BoxedStrategy<TurnWork>) -> BoxedStrategy<Step>
     prop_oneof![
         20 => (pick(), work()).prop_map(|(pick, work)| Step::Turn { pick, work }),
         3 => pick().prop_map(|pick| Step::TakeTurn { pick }),
-        3 => (pick(), work()).prop_map(|(pick, work)| Step::AnswerTurn { pick, work }),
+        3 => (pick(), work()).prop_map(|(pick, work)| Step::CompleteTurn { pick, work }),
         2 => (pick(), work()).prop_map(|(pick, work)| Step::StaleTurn { pick, work }),
         8 => (pick(), any::<bool>()).prop_map(|(pick, fails)| Step::FinishTask { pick, fails }),
         1 => pick().prop_map(|pick| Step::StaleTask { pick }),
@@ -138,7 +138,7 @@ fn of_entities() -> BoxedStrategy<Step> {
         }),
         8 => (pick(), batch_work()).prop_map(|(pick, work)| Step::Batch { pick, work }),
         3 => pick().prop_map(|pick| Step::TakeBatch { pick }),
-        3 => (pick(), batch_work()).prop_map(|(pick, work)| Step::AnswerBatch { pick, work }),
+        3 => (pick(), batch_work()).prop_map(|(pick, work)| Step::CompleteBatch { pick, work }),
         1 => (pick(), batch_work()).prop_map(|(pick, work)| Step::StaleBatch { pick, work }),
         1 => pick().prop_map(|pick| Step::GiveUpBatch { pick }),
         1 => pick().prop_map(|pick| Step::PurgeEntity { pick }),
@@ -308,13 +308,13 @@ pub(crate) fn generations() -> BoxedStrategy<Step> {
         ]
         .boxed()
     };
-    let answer = (pick(), work_of(choice().boxed()));
+    let response = (pick(), work_of(choice().boxed()));
     prop_oneof![
         2 => start(),
         4 => pick().prop_map(|pick| Step::Raise { pick }),
         5 => of_workers(move || work_of(choice()).boxed()),
         3 => pick().prop_map(|pick| Step::TakeTurn { pick }),
-        3 => answer.prop_map(|(pick, work)| Step::AnswerTurn { pick, work }),
+        3 => response.prop_map(|(pick, work)| Step::CompleteTurn { pick, work }),
         2 => of_the_world(),
         1 => of_clients(),
     ]
@@ -374,7 +374,7 @@ fn busy(choice: impl Strategy<Value = Choice> + 'static) -> BoxedStrategy<Step> 
     .boxed()
 }
 
-/// Adds to a mix what the model does not describe: clocks that go back, rejected actions, answers that consume nothing,
+/// Adds to a mix what the model does not describe: clocks that go back, rejected actions, responses that consume nothing,
 /// forced turns, and starts without an id.
 pub(crate) fn beyond_the_model(mix: BoxedStrategy<Step>) -> BoxedStrategy<Step> {
     let rejected = work_of(prop_oneof![Just(Choice::Rejected), choice()].boxed());

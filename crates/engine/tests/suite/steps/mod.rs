@@ -51,12 +51,12 @@ pub(crate) enum Step {
     TakeTurn {
         pick: usize,
     },
-    /// The answer to a leased turn.
-    AnswerTurn {
+    /// The response to a leased turn.
+    CompleteTurn {
         pick: usize,
         work: TurnWork,
     },
-    /// An answer to a turn that was leased before.
+    /// A response to a turn that was leased before.
     StaleTurn {
         pick: usize,
         work: TurnWork,
@@ -86,7 +86,7 @@ pub(crate) enum Step {
     TakeBatch {
         pick: usize,
     },
-    AnswerBatch {
+    CompleteBatch {
         pick: usize,
         work: BatchWork,
     },
@@ -143,7 +143,7 @@ pub(crate) enum Management {
     PurgeAnother,
 }
 
-/// A worker's answer to a turn.
+/// A worker's response to a turn.
 #[derive(Clone, Debug)]
 pub(crate) struct TurnWork {
     pub(crate) choices: Vec<Choice>,
@@ -152,7 +152,7 @@ pub(crate) struct TurnWork {
 }
 
 impl TurnWork {
-    /// Returns an answer that consumes all events and sets no custom status.
+    /// Returns a response that consumes all events and sets no custom status.
     pub(crate) fn of(choices: Vec<Choice>) -> Self {
         Self {
             choices,
@@ -223,7 +223,7 @@ pub(crate) enum Choice {
     Rejected,
 }
 
-/// A worker's answer to a batch.
+/// A worker's response to a batch.
 #[derive(Clone, Debug)]
 pub(crate) struct BatchWork {
     /// Number of operations that it runs; all, if the batch has fewer.

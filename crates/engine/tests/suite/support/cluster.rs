@@ -137,27 +137,27 @@ impl Cluster {
         dispatch::take_turn(&mut self.partitions[home], &key, self.now, false).expect("readable")
     }
 
-    /// Commits a worker's answer to a turn.
-    pub(crate) fn answer(&mut self, turn: &Turn, answer: TurnResponse) -> Outcome {
+    /// Commits a worker's response to a turn.
+    pub(crate) fn respond(&mut self, turn: &Turn, response: TurnResponse) -> Outcome {
         let now = self.now;
-        let command = decide(&turn.context, answer, now, &mut || self.fresh());
+        let command = decide(&turn.context, response, now, &mut || self.fresh());
         self.apply(
             self.home(&turn.context.key),
             Command::CompleteTurn(Box::new(command)),
         )
     }
 
-    /// Takes the instance's turn and answers with these actions.
+    /// Takes the instance's turn and responds with these actions.
     pub(crate) fn turn(&mut self, id: &str, actions: Vec<(i32, Action)>) -> Outcome {
         let turn = self.take(id).expect("a turn is ready");
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions
                 .into_iter()
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
             ..TurnResponse::default()
         };
-        self.answer(&turn, answer)
+        self.respond(&turn, response)
     }
 
     /// Hands out the entity's next batch.
@@ -167,10 +167,14 @@ impl Cluster {
         take_batch(&mut self.partitions[home], &key).expect("readable")
     }
 
-    /// Decides what to do with a worker's answer to a batch.
-    pub(crate) fn judge(&mut self, context: &BatchContext, answer: BatchResponse) -> BatchDecision {
+    /// Decides what to do with a worker's response to a batch.
+    pub(crate) fn judge(
+        &mut self,
+        context: &BatchContext,
+        response: BatchResponse,
+    ) -> BatchDecision {
         let now = self.now;
-        batch::decide(context, answer, now, &mut || self.fresh())
+        batch::decide(context, response, now, &mut || self.fresh())
     }
 
     pub(crate) fn entity(&self, id: &str) -> Option<&Entity> {

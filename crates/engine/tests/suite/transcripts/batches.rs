@@ -7,8 +7,8 @@ use super::line::{Line, moment};
 
 /// Parses `done result=1`, `failed failure=Type:text`, `signal @b@2 add input=1`, `start ID NAME`, `state 5`. The last
 /// `state` line gives the state; without one, there is none.
-pub(crate) fn batch_answer(line: &Line, lines: &[&str], now: Timestamp) -> BatchResponse {
-    let mut answer = BatchResponse {
+pub(crate) fn batch_response(line: &Line, lines: &[&str], now: Timestamp) -> BatchResponse {
+    let mut response = BatchResponse {
         failure: line.failure(),
         requires_state: line.has("stateless"),
         ..BatchResponse::default()
@@ -16,19 +16,19 @@ pub(crate) fn batch_answer(line: &Line, lines: &[&str], now: Timestamp) -> Batch
     for text in lines {
         let line = Line::parse(text);
         match line.word(0) {
-            "state" => answer.state = Some(line.word(1).to_owned().into()),
+            "state" => response.state = Some(line.word(1).to_owned().into()),
             "done" => {
                 let result = OperationResult::Completed(line.bytes("result"));
-                answer.results.push(result);
+                response.results.push(result);
             }
             "failed" => {
                 let failure = line.failure().expect("failure=Type:text");
-                answer.results.push(OperationResult::Failed(failure));
+                response.results.push(OperationResult::Failed(failure));
             }
-            _ => answer.actions.push(action(&line, now)),
+            _ => response.actions.push(action(&line, now)),
         }
     }
-    answer
+    response
 }
 
 fn action(line: &Line, now: Timestamp) -> EntityAction {

@@ -36,7 +36,7 @@ use longhaul_engine::turn::TurnResponse;
 use longhaul_engine::{Command, Entity, FeatureLevel, InstanceKey, outstanding};
 
 use super::actions::action;
-use super::batches::batch_answer;
+use super::batches::batch_response;
 use super::commands::command;
 use super::difference::{created, difference};
 use super::line::{Line, moment};
@@ -90,15 +90,15 @@ impl Stage {
                 String::new()
             }
             "take" => self.take(line),
-            "turn" => format!("{}{}", self.take(line), self.answer(line, actions)),
-            "answer" => self.answer(line, actions),
+            "turn" => format!("{}{}", self.take(line), self.respond(line, actions)),
+            "answer" => self.respond(line, actions),
             "take-batch" => self.take_batch(line),
             "batch" => format!(
                 "{}{}",
                 self.take_batch(line),
-                self.answer_batch(line, actions)
+                self.respond_to_batch(line, actions)
             ),
-            "answer-batch" => self.answer_batch(line, actions),
+            "answer-batch" => self.respond_to_batch(line, actions),
             "give-up" => self.give_up(line),
             "settle" => self.observed(|cluster| {
                 cluster.settle();
@@ -183,18 +183,18 @@ impl Stage {
         out
     }
 
-    fn answer(&mut self, line: &Line, actions: &[&str]) -> String {
+    fn respond(&mut self, line: &Line, actions: &[&str]) -> String {
         let Some(turn) = self.turns.get(line.word(1)).cloned() else {
             return "no such turn is out\n".to_owned();
         };
         let now = self.cluster.now;
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions.iter().map(|text| action(text, now)).collect(),
             custom_status: line.bytes("custom"),
             trace: line.bytes("trace"),
             events_processed: line.get_number("processed"),
         };
-        self.observed(|cluster| Some(cluster.answer(&turn, answer)))
+        self.observed(|cluster| Some(cluster.respond(&turn, response)))
     }
 
     fn take_batch(&mut self, line: &Line) -> String {
@@ -212,12 +212,12 @@ impl Stage {
         out
     }
 
-    fn answer_batch(&mut self, line: &Line, results: &[&str]) -> String {
+    fn respond_to_batch(&mut self, line: &Line, results: &[&str]) -> String {
         let Some(batch) = self.batches.get(line.word(1)).cloned() else {
             return "no such batch is out\n".to_owned();
         };
-        let answer = batch_answer(line, results, self.cluster.now);
-        match self.cluster.judge(&batch.context, answer) {
+        let response = batch_response(line, results, self.cluster.now);
+        match self.cluster.judge(&batch.context, response) {
             BatchDecision::Commit(complete) => self.apply(Command::CompleteBatch(complete), &batch),
             BatchDecision::Again => "again at once\n".to_owned(),
             BatchDecision::Later(reason) => {

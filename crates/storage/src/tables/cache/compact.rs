@@ -11,13 +11,13 @@ const SPARSE: usize = 4;
 impl RecordCache {
     /// Moves the records into consecutive slots if most slots are empty. Must only be called while nothing is frozen.
     pub(super) fn compact(&mut self) {
-        let filled = self.places.len();
+        let filled = self.by_key.len();
         if self.slots.len() < SLOTS_MIN || filled > self.slots.len() / SPARSE {
             return;
         }
         // The slots of the other lists are never empty.
         self.decoded
-            .retain(|place| self.slots[place.0 as usize].is_some());
+            .retain(|slot_id| self.slots[slot_id.0 as usize].is_some());
         let mut moved = vec![CacheSlot(0); self.slots.len()];
         let mut slots = Vec::with_capacity(filled);
         for (before, slot) in std::mem::take(&mut self.slots).into_iter().enumerate() {
@@ -28,11 +28,11 @@ impl RecordCache {
         }
         self.slots = slots;
         let lists = [&mut self.dirty, &mut self.unseen, &mut self.decoded];
-        let places = self.places.values_mut();
-        for place in places.chain(lists.into_iter().flatten()) {
-            *place = moved[place.0 as usize];
+        let slot_ids = self.by_key.values_mut();
+        for slot_id in slot_ids.chain(lists.into_iter().flatten()) {
+            *slot_id = moved[slot_id.0 as usize];
         }
-        self.places.shrink_to_fit();
+        self.by_key.shrink_to_fit();
         self.dirty.shrink_to_fit();
         self.unseen.shrink_to_fit();
         self.decoded.shrink_to_fit();
@@ -67,8 +67,8 @@ mod tests {
     }
 
     fn remove(record_cache: &mut RecordCache, number: usize) {
-        let place = record_cache.find(&key(number)).expect("in memory");
-        record_cache.remove(place);
+        let slot_id = record_cache.find(&key(number)).expect("in memory");
+        record_cache.remove(slot_id);
     }
 
     /// Writes everything that changed, and applies `meanwhile` before the checkpoint is completed.
@@ -76,7 +76,7 @@ mod tests {
         let (generation, frozen) = record_cache.freeze();
         meanwhile(record_cache);
         let written = frozen.into_iter().map(|frozen| WrittenRecord {
-            place: frozen.place,
+            slot_id: frozen.slot_id,
             stored: frozen.record.map(|record| (Bytes::new(), record)),
         });
         record_cache.complete(generation, written.collect());
@@ -93,8 +93,8 @@ mod tests {
             put(record_cache, SLOTS_MIN)
         });
         assert_eq!((record_cache.slots.len(), record_cache.free.len()), (1, 0));
-        let place = record_cache.find(&key(SLOTS_MIN)).expect("changed since");
-        assert_eq!(record_cache.key(place), &key(SLOTS_MIN));
+        let slot_id = record_cache.find(&key(SLOTS_MIN)).expect("changed since");
+        assert_eq!(record_cache.key(slot_id), &key(SLOTS_MIN));
         remove(&mut record_cache, SLOTS_MIN);
         checkpoint(&mut record_cache, |_| {});
         assert_eq!(record_cache.find(&key(SLOTS_MIN)), None);

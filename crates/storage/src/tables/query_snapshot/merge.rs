@@ -16,16 +16,16 @@ use crate::rows::{Cursor, RowsView};
 /// The cost of opening a cursor, in rows. A skip steps over this many rows before it opens a new cursor instead.
 const SEEK_EFFORT: usize = 8;
 
-/// A walk over several ranges, merged by their *place*: the part of a key after its first bytes.
+/// A walk over several ranges, merged by their *position*: the part of a key after its first bytes.
 ///
-/// Each place ends with an id. If a layer has a record with this id, it hides the rows and lower layers for it.
+/// Each position ends with an id. If a layer has a record with this id, it hides the rows and lower layers for it.
 pub(super) struct Merge<'a> {
     ranges: Vec<Source<'a>>,
     rows: &'a dyn RowsView,
     layers: &'a [Layer],
     ids: Ids,
-    /// Offset of the place in a key.
-    place_at: usize,
+    /// Offset of the position in a key.
+    position_at: usize,
     /// Offset of the id in a key.
     id_at: usize,
     /// Prefix of the ids that are searched for.
@@ -34,7 +34,7 @@ pub(super) struct Merge<'a> {
     taken: Option<usize>,
     /// How many rows may be passed before the walk pauses.
     allowance: usize,
-    /// The order in which places are returned.
+    /// The order in which positions are returned.
     direction: Direction,
 }
 
@@ -76,7 +76,7 @@ impl<'a> Merge<'a> {
             rows: &*look.rows,
             layers: look.layers(),
             ids: Ids::Behind(instance::hub(Kind::Instance, order.hub)),
-            place_at: index::LANE_LEN,
+            position_at: index::LANE_LEN,
             id_at: index::LANE_LEN + index::TIME_LEN,
             id_prefix: Vec::new(),
             taken: None,
@@ -126,7 +126,7 @@ impl<'a> Merge<'a> {
             rows: &*look.rows,
             layers: look.layers(),
             ids: Ids::Keys,
-            place_at: instance::HUB_LEN,
+            position_at: instance::HUB_LEN,
             id_at: instance::HUB_LEN,
             id_prefix: Vec::new(),
             taken: None,
@@ -157,11 +157,11 @@ impl<'a> Merge<'a> {
         Self::by_id(look, &order)
     }
 
-    /// Creates a walk from `place` over ranges of the search index, each within one lane. It ignores unwritten changes.
+    /// Creates a walk from `position` over ranges of the search index, each within one lane. It ignores unwritten changes.
     pub(super) fn by_term(
         look: &'a QuerySnapshot,
         ranges: &[Range<Vec<u8>>],
-        place: &[u8],
+        position: &[u8],
         direction: Direction,
     ) -> Result<Self, TableFault> {
         let mut merge = Self {
@@ -169,7 +169,7 @@ impl<'a> Merge<'a> {
             rows: &*look.rows,
             layers: &[],
             ids: Ids::Keys,
-            place_at: search::LANE_LEN,
+            position_at: search::LANE_LEN,
             id_at: search::LANE_LEN + index::TIME_LEN,
             id_prefix: Vec::new(),
             taken: None,
@@ -177,7 +177,7 @@ impl<'a> Merge<'a> {
             direction,
         };
         for range in ranges {
-            merge.add_rows_from(range.clone(), place)?;
+            merge.add_rows_from(range.clone(), position)?;
         }
         Ok(merge)
     }
@@ -192,9 +192,9 @@ impl<'a> Merge<'a> {
         }
     }
 
-    /// Adds the rows of a range that are at or beyond `place`.
-    fn add_rows_from(&mut self, keys: Range<Vec<u8>>, place: &[u8]) -> Result<(), TableFault> {
-        let key = [&keys.start[..self.place_at], place].concat();
+    /// Adds the rows of a range that are at or beyond `position`.
+    fn add_rows_from(&mut self, keys: Range<Vec<u8>>, position: &[u8]) -> Result<(), TableFault> {
+        let key = [&keys.start[..self.position_at], position].concat();
         let keys = match self.direction {
             Direction::Forwards => key.max(keys.start)..keys.end,
             Direction::Backwards => keys.start..next(key).min(keys.end),
@@ -210,27 +210,27 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
-    /// Returns the first place that the walk has not passed, or `None` at the end.
-    pub(super) fn next_place(&mut self) -> Result<Option<Vec<u8>>, TableFault> {
+    /// Returns the first position that the walk has not passed, or `None` at the end.
+    pub(super) fn next_position(&mut self) -> Result<Option<Vec<u8>>, TableFault> {
         self.pass_taken()?;
         let key = self.first().map(|first| self.ranges[first].key());
-        Ok(key.map(|key| behind(key, self.place_at).to_vec()))
+        Ok(key.map(|key| behind(key, self.position_at).to_vec()))
     }
 
-    /// Skips the rows before `place`, but no unwritten changes. Returns the effort, in rows.
-    pub(super) fn skip_rows_to(&mut self, place: &[u8]) -> Result<usize, TableFault> {
+    /// Skips the rows before `position`, but no unwritten changes. Returns the effort, in rows.
+    pub(super) fn skip_rows_to(&mut self, position: &[u8]) -> Result<usize, TableFault> {
         self.pass_taken()?;
         let mut effort = 0;
         for mut source in std::mem::take(&mut self.ranges) {
             let mut steps = 0;
-            while steps < SEEK_EFFORT && self.has_row_before(&source, place) {
+            while steps < SEEK_EFFORT && self.has_row_before(&source, position) {
                 source.cursor.advance()?;
                 steps += 1;
             }
             effort += steps;
-            if self.has_row_before(&source, place) {
+            if self.has_row_before(&source, position) {
                 effort += SEEK_EFFORT;
-                self.add_rows_from(source.keys, place)?;
+                self.add_rows_from(source.keys, position)?;
             } else if source.cursor.row().is_some() {
                 self.ranges.push(source);
             }
@@ -245,11 +245,11 @@ impl<'a> Merge<'a> {
         Ok(())
     }
 
-    fn has_row_before(&self, source: &Source<'a>, place: &[u8]) -> bool {
+    fn has_row_before(&self, source: &Source<'a>, position: &[u8]) -> bool {
         let row = source.cursor.row().filter(|_| source.level == 0);
         row.is_some_and(|(key, _)| match self.direction {
-            Direction::Forwards => behind(key, self.place_at) < place,
-            Direction::Backwards => behind(key, self.place_at) > place,
+            Direction::Forwards => behind(key, self.position_at) < position,
+            Direction::Backwards => behind(key, self.position_at) > position,
         })
     }
 
@@ -267,9 +267,9 @@ impl<'a> Merge<'a> {
                 return Ok(Next::Paused);
             }
             self.allowance -= 1;
-            if self.is_answer(first) {
+            if self.is_match(first) {
                 self.taken = Some(first);
-                return Ok(self.answer(first));
+                return Ok(self.current(first));
             }
             self.pass(first)?;
         }
@@ -278,13 +278,13 @@ impl<'a> Merge<'a> {
 
     /// Returns the range whose row comes first.
     fn first(&self) -> Option<usize> {
-        let places = self.ranges.iter().enumerate();
+        let sources = self.ranges.iter().enumerate();
         let order = |a: &Source<'a>, b: &Source<'a>| {
-            behind(a.key(), self.place_at).cmp(behind(b.key(), self.place_at))
+            behind(a.key(), self.position_at).cmp(behind(b.key(), self.position_at))
         };
         let first = match self.direction {
-            Direction::Forwards => places.min_by(|(_, a), (_, b)| order(a, b)),
-            Direction::Backwards => places.max_by(|(_, a), (_, b)| order(a, b)),
+            Direction::Forwards => sources.min_by(|(_, a), (_, b)| order(a, b)),
+            Direction::Backwards => sources.max_by(|(_, a), (_, b)| order(a, b)),
         };
         first.map(|(range, _)| range)
     }
@@ -303,7 +303,7 @@ impl<'a> Merge<'a> {
     }
 
     /// Returns whether the row of this range matches the prefix and is the current state of its id.
-    fn is_answer(&self, range: usize) -> bool {
+    fn is_match(&self, range: usize) -> bool {
         let source = &self.ranges[range];
         let key = source.key();
         if !behind(key, self.id_at).starts_with(&self.id_prefix) {
@@ -316,7 +316,7 @@ impl<'a> Merge<'a> {
         !is_covered && !is_removed()
     }
 
-    fn answer(&self, range: usize) -> Next<'_> {
+    fn current(&self, range: usize) -> Next<'_> {
         let source = &self.ranges[range];
         if let Some((key, Some(record))) = self.unwritten(source) {
             return Next::Unwritten { key, record };

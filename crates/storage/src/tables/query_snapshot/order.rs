@@ -48,11 +48,11 @@ impl ByTime<'_> {
         };
         let is_wanted =
             self.concerns(key) && self.statuses.contains(status) && self.span.contains(at);
-        let place = TimePosition {
+        let position = TimePosition {
             at,
             id: key.id.clone(),
         };
-        (is_wanted && self.after.is_none_or(|after| *after < place)).then_some(place)
+        (is_wanted && self.after.is_none_or(|after| *after < position)).then_some(position)
     }
 
     /// Returns the range of keys of the entries with this status.

@@ -40,17 +40,17 @@ pub(super) fn first(
     let mut by_time = TimeWalk::new(look, order, limit)?;
     if order.id_prefix.is_empty() {
         by_time.go_on()?;
-        return by_time.answer();
+        return by_time.into_views();
     }
     let mut by_id = IdWalk::new(look, order, limit)?;
     loop {
         by_id.merge.allow(RECORDS);
         if by_id.go_on()? {
-            return Ok(by_id.answer());
+            return Ok(by_id.into_views());
         }
         by_time.merge.allow(ENTRIES);
         if by_time.go_on()? {
-            return by_time.answer();
+            return by_time.into_views();
         }
     }
 }
@@ -95,7 +95,7 @@ impl<'a> TimeWalk<'a> {
         Ok(true)
     }
 
-    fn answer(self) -> Result<Vec<InstanceView>, TableFault> {
+    fn into_views(self) -> Result<Vec<InstanceView>, TableFault> {
         let (mut views, mut bytes) = (Vec::new(), 0);
         for found in self.found {
             let view = match found {
@@ -162,7 +162,7 @@ impl<'a> IdWalk<'a> {
         }
     }
 
-    fn answer(self) -> Vec<InstanceView> {
+    fn into_views(self) -> Vec<InstanceView> {
         self.first.found.into_values().collect()
     }
 }
@@ -172,22 +172,22 @@ impl First {
         let Some(instance) = record.as_instance() else {
             return;
         };
-        let Some(place) = order.position(key, record) else {
+        let Some(position) = order.position(key, record) else {
             return;
         };
-        if self.end.as_ref().is_some_and(|end| *end <= place) {
+        if self.end.as_ref().is_some_and(|end| *end <= position) {
             return;
         }
         let view = InstanceView::of(key, instance);
         self.bytes += view.payload_bytes();
-        self.found.insert(place, view);
+        self.found.insert(position, view);
         while let Some((_, last)) = self.found.last_key_value() {
             let rest = self.bytes - last.payload_bytes();
             if self.found.len() <= self.limit && rest < limits::SEARCH_BYTES_MAX {
                 break;
             }
             self.bytes = rest;
-            self.end = self.found.pop_last().map(|(place, _)| place);
+            self.end = self.found.pop_last().map(|(position, _)| position);
         }
     }
 }

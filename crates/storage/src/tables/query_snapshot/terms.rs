@@ -94,7 +94,7 @@ impl<'a> Terms<'a> {
         if misses < self.skip_at || (self.sorted.is_empty() && self.walks.is_empty()) {
             return Ok(());
         }
-        let Some(mut target) = scan.next_place()? else {
+        let Some(mut target) = scan.next_position()? else {
             return Ok(());
         };
         for clause in std::mem::take(&mut self.sorted) {
@@ -107,7 +107,7 @@ impl<'a> Terms<'a> {
         }
         for walk in &mut self.walks {
             *effort += walk.skip_rows_to(&target)?;
-            let Some(next) = walk.next_place()? else {
+            let Some(next) = walk.next_position()? else {
                 return scan.skip_all_rows();
             };
             target = next;

@@ -178,7 +178,7 @@ fn a_replaced_record_that_cannot_be_read_stops_counts_and_checkpoints() {
     assert!(tables.count(HUBS[0]).is_ok());
     tables.remove_instance(&key(0));
     tables.set_applied(Position { term: 1, index: 10 });
-    let place = format!("instance {:?}", key(0));
-    assert_eq!(tables.count(HUBS[0]).expect_err("damaged").place, place);
-    assert_eq!(tables.write_through().expect_err("damaged").place, place);
+    let location = format!("instance {:?}", key(0));
+    assert_eq!(tables.count(HUBS[0]).expect_err("damaged").place, location);
+    assert_eq!(tables.write_through().expect_err("damaged").place, location);
 }

@@ -265,7 +265,7 @@ fn a_page_with_few_matching_ids_costs_the_same_for_any_creation_time() {
 }
 
 #[test]
-fn a_page_without_a_prefix_visits_what_it_answers() {
+fn a_page_without_a_prefix_visits_what_it_returns() {
     let mut full = Full::new(|_| "order-");
     for after in [None, Some(5_000), Some(INSTANCES - 10)] {
         let (found, cost) = full.page("", after);

@@ -90,7 +90,7 @@ fn rows_of_something_else_are_not_opened() {
     let open = |rows: &Arc<dyn Rows>, state| {
         PartitionTables::open(Arc::clone(rows), state, 0)
             .map(|_| ())
-            .expect_err("refused")
+            .expect_err("rejected")
     };
     assert_eq!(open(&rows, state()).place, "partition row");
 

@@ -235,7 +235,7 @@ fn ended(model: &MemTables, filter: &EndedFilter) -> Vec<TimePosition> {
             at: instance.completed_at.expect("it ended"),
             id: key.id.clone(),
         })
-        .filter(|place| filter.completed.contains(place.at))
+        .filter(|it| filter.completed.contains(it.at))
         .collect();
     found.sort();
     found

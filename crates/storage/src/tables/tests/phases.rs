@@ -221,17 +221,17 @@ fn what_was_used_lately_stays() {
     for number in 0..6 {
         assert!(world.tables.instance(&key(number)).expect("read").is_some());
     }
-    let is_resident =
+    let is_cached =
         |world: &World<_>, number| world.tables.record_cache.find(&key(number)).is_some();
     assert!(
-        !is_resident(&world, 1),
+        !is_cached(&world, 1),
         "all were used; the hand took the first it met"
     );
 
     assert!(world.tables.instance(&key(2)).expect("read").is_some());
     assert!(world.tables.instance(&key(1)).expect("read").is_some());
-    assert!(is_resident(&world, 2), "used since the hand passed");
-    assert!(!is_resident(&world, 3), "not used since");
+    assert!(is_cached(&world, 2), "used since the hand passed");
+    assert!(!is_cached(&world, 3), "not used since");
 }
 
 #[test]

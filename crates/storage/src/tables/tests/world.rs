@@ -118,7 +118,7 @@ pub(super) enum Change {
 pub(super) struct World<S> {
     pub(super) tables: PartitionTables,
     pub(super) model: MemTables,
-    resident_bytes_max: usize,
+    cache_bytes_max: usize,
     /// The model after each entry; entry `n` has index `n`, index 0 is before the first.
     past: Vec<(MemTables, Option<Bytes>)>,
     frozen: Option<Checkpoint>,
@@ -181,21 +181,21 @@ fn entity(state: Option<u8>) -> Entity {
     entity
 }
 
-fn open<S: Subject>(subject: &S, resident_bytes_max: usize) -> PartitionTables {
+fn open<S: Subject>(subject: &S, cache_bytes_max: usize) -> PartitionTables {
     let rows = subject.store().partition(PARTITION).expect("opened");
-    PartitionTables::open(rows, state(), resident_bytes_max).expect("opened")
+    PartitionTables::open(rows, state(), cache_bytes_max).expect("opened")
 }
 
 impl<S: Subject> World<S> {
-    pub(super) fn new(subject: S, resident_bytes_max: usize) -> Self {
-        let tables = open(&subject, resident_bytes_max);
+    pub(super) fn new(subject: S, cache_bytes_max: usize) -> Self {
+        let tables = open(&subject, cache_bytes_max);
         let model = MemTables::new(state());
         let past = vec![(model.clone(), None)];
         Self {
             subject,
             tables,
             model,
-            resident_bytes_max,
+            cache_bytes_max,
             past,
             frozen: None,
             written: None,
@@ -254,7 +254,7 @@ impl<S: Subject> World<S> {
         self.written = None;
         self.tables = open(&InMemory::new(), 0); // Drops the old tables, because the process has ended.
         self.subject.crash();
-        self.tables = open(&self.subject, self.resident_bytes_max);
+        self.tables = open(&self.subject, self.cache_bytes_max);
         assert_eq!(
             self.tables.applied(),
             durable,

@@ -237,12 +237,12 @@ fn requests_sent_as_external_events_count_too() {
     };
     let turn = || event::orchestrator_started(NOW);
     let events = [
-        sent("@a@1", "op", r#"{"op":"get","id":"answered"}"#),
+        sent("@a@1", "op", r#"{"op":"get","id":"completed"}"#),
         sent("@a@1", "op", r#"{"op":"get","id":"open"}"#),
         sent("@a@1", "op", r#"{"op":"get","id":"s0","signal":true}"#),
         sent("other", "op", r#"{"op":"get","id":"no entity"}"#),
         lock("granted"),
-        told("answered"),
+        told("completed"),
         told("granted"),
         told("Paid"),
         sent("@a@1", "release", r#"{"id":"granted"}"#),
@@ -259,7 +259,7 @@ fn requests_sent_as_external_events_count_too() {
 }
 
 #[test]
-fn timers_calls_and_locks_without_an_answer_are_found_in_their_places() {
+fn timers_calls_and_locks_without_a_result_are_found_at_their_positions() {
     let lock = |section: &str| {
         let lock_set = ["@a@1".to_owned()];
         entity_event::lock_requested(9, NOW, section, &lock_set, 0, None)
@@ -269,13 +269,13 @@ fn timers_calls_and_locks_without_an_answer_are_found_in_their_places() {
         event::timer_created(1, NOW, NOW),
         event::timer_created(2, NOW, NOW),
         called(3, "z"),
-        called(4, "answered"),
+        called(4, "completed"),
         lock("granted"),
         lock("wanted"),
         called(5, "failed"),
         called(6, "a"),
         event::timer_fired(NOW, 1, NOW),
-        entity_event::operation_completed(NOW, "answered", None),
+        entity_event::operation_completed(NOW, "completed", None),
         entity_event::operation_failed(NOW, "failed", &details),
         entity_event::lock_granted(NOW, "granted"),
     ];

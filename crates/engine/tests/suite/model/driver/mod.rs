@@ -1,9 +1,9 @@
 //! Takes every step in the model and in the engine, and compares everything that is visible after each.
 //!
 //! ```text
-//! worker.rs    random but valid answers to turns and batches
+//! worker.rs    random but valid responses to turns and batches
 //! engine.rs    the real engine: partitions, outboxes, and the work that a leader derives
-//! work.rs      hands out work and takes answers: in time, late and repeated
+//! work.rs      hands out work and takes responses: in time, late and repeated
 //! world.rs     clients, time, and message delivery between partitions
 //! observe.rs   decodes what the engine returns
 //! names.rs     ids that the server generates
@@ -54,7 +54,7 @@ pub(crate) struct World {
     fresh: Fresh,
     turns_out: BTreeMap<Id, TurnOut>,
     batches_out: BTreeMap<Id, BatchOut>,
-    /// All work that was ever handed out, to answer it at the wrong time.
+    /// All work that was ever handed out, to complete it at the wrong time.
     old_turns: Vec<TurnOut>,
     old_batches: Vec<BatchOut>,
     old_tasks: Vec<(TaskItem, ExecutionId, u64)>,

@@ -1,7 +1,7 @@
-//! Hands out work and takes answers: in time, late, repeated, or never.
+//! Hands out work and takes responses: in time, late, repeated, or never.
 //!
 //! A leader leases a turn or a batch to one worker at a time. It forgets the lease when it crashes or the worker gives
-//! the work back. The worker may not know that, so its answer may still come.
+//! the work back. The worker may not know that, so its response may still come.
 
 use longhaul_engine::batch::{self, BatchDecision};
 use longhaul_engine::history::event;
@@ -58,11 +58,15 @@ impl World {
         Ok(out)
     }
 
-    pub(super) fn answer_turn(&mut self, out: &TurnOut, work: &TurnWork) -> Result<(), Difference> {
+    pub(super) fn respond_to_turn(
+        &mut self,
+        out: &TurnOut,
+        work: &TurnWork,
+    ) -> Result<(), Difference> {
         let now = self.model.now;
         self.turns_out.remove(&out.model.instance);
-        let answer = worker::decide(&out.model, work, now, &mut self.fresh);
-        let for_engine = worker::for_engine(&answer, now, &self.names.borrow());
+        let response = worker::decide(&out.model, work, now, &mut self.fresh);
+        let for_engine = worker::for_engine(&response, now, &self.names.borrow());
         let command = {
             let engine = &mut self.engine;
             turn::decide(&out.engine.context, for_engine, now, &mut || engine.fresh())
@@ -72,8 +76,8 @@ impl World {
             .engine
             .ask(&text, |_| Command::CompleteTurn(Box::new(command)));
         let started = out.engine.context.started_at;
-        let expected = self.model.answer_turn(&out.model, started, &answer);
-        self.agree("the answer to a turn", &expected, &seen)
+        let expected = self.model.respond_to_turn(&out.model, started, &response);
+        self.agree("the response to a turn", &expected, &seen)
     }
 
     /// Completes an activity.
@@ -153,28 +157,28 @@ impl World {
         Ok(out)
     }
 
-    pub(super) fn answer_batch(
+    pub(super) fn respond_to_batch(
         &mut self,
         out: &BatchOut,
         work: &BatchWork,
     ) -> Result<(), Difference> {
         let now = self.model.now;
         self.batches_out.remove(&out.model.entity);
-        let answer = worker::work_off(&out.model, work, now);
-        let verdict = {
+        let response = worker::work_off(&out.model, work, now);
+        let decision = {
             let engine = &mut self.engine;
-            let answer = worker::batch_for_engine(&answer);
-            batch::decide(&out.engine.context, answer, now, &mut || engine.fresh())
+            let response = worker::batch_for_engine(&response);
+            batch::decide(&out.engine.context, response, now, &mut || engine.fresh())
         };
-        let BatchDecision::Commit(complete) = verdict else {
+        let BatchDecision::Commit(complete) = decision else {
             return Err(format!(
-                "an answer with results is to be committed, not {verdict:?}"
+                "a response with results is to be committed, not {decision:?}"
             ));
         };
         let id = out.model.entity.as_str();
         let seen = self.engine.ask(id, |_| Command::CompleteBatch(complete));
-        let expected = self.model.answer_batch(&out.model, &answer);
-        self.agree("the answer to a batch", &expected, &seen)
+        let expected = self.model.respond_to_batch(&out.model, &response);
+        self.agree("the response to a batch", &expected, &seen)
     }
 
     pub(super) fn give_up_batch(&mut self, pick: usize) -> Result<(), Difference> {

@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use longhaul_engine::Status as EngineStatus;
-use longhaul_engine::batch::{BatchResponse as EngineBatchAnswer, EntityAction, OperationResult};
+use longhaul_engine::batch::{BatchResponse as EngineBatchResponse, EntityAction, OperationResult};
 use longhaul_engine::history::event;
-use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
+use longhaul_engine::turn::{
+    Action, Decided, OperationRequest, TurnResponse as EngineTurnResponse,
+};
 use longhaul_types::Timestamp;
 
 use super::ENTITIES;
@@ -14,7 +16,7 @@ use super::engine::worker_failure;
 use super::names::Names;
 use crate::model::reference::{BatchItem, TurnItem};
 use crate::model::values::{
-    Act, BatchResponse, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnAnswer, What,
+    Act, BatchResponse, Deed, Event, Finish, Id, Sent, Status, Tags, Text, TurnResponse, What,
 };
 use crate::steps::{BatchWork, Choice, IDS, Sending, TurnWork};
 
@@ -29,13 +31,13 @@ impl Fresh {
     }
 }
 
-/// Returns the answer to a turn.
+/// Returns the response to a turn.
 pub(super) fn decide(
     turn: &TurnItem,
     work: &TurnWork,
     now: Timestamp,
     fresh: &mut Fresh,
-) -> TurnAnswer {
+) -> TurnResponse {
     let taken = work
         .processed
         .map_or(turn.new.len(), |it| (it as usize).min(turn.new.len()));
@@ -60,7 +62,7 @@ pub(super) fn decide(
             next += 1;
         }
     }
-    TurnAnswer {
+    TurnResponse {
         acts,
         custom_status: [None, Some("\"half\"".to_owned()), Some("\"\"".to_owned())]
             [usize::from(work.custom_status % 3)]
@@ -269,17 +271,21 @@ fn deed(choice: &Choice, now: Timestamp, fresh: &mut Fresh) -> Deed {
     }
 }
 
-/// Converts the model's answer into the engine's.
-pub(super) fn for_engine(answer: &TurnAnswer, now: Timestamp, names: &Names) -> TurnResponse {
-    let decided = answer.acts.iter().map(|act| Decided {
+/// Converts the model's response into the engine's.
+pub(super) fn for_engine(
+    response: &TurnResponse,
+    now: Timestamp,
+    names: &Names,
+) -> EngineTurnResponse {
+    let decided = response.acts.iter().map(|act| Decided {
         id: act.id,
         action: action(&act.deed, now, names),
     });
-    TurnResponse {
+    EngineTurnResponse {
         actions: decided.collect(),
-        custom_status: answer.custom_status.clone().map(Into::into),
+        custom_status: response.custom_status.clone().map(Into::into),
         trace: None,
-        events_processed: answer.processed,
+        events_processed: response.processed,
     }
 }
 
@@ -378,7 +384,7 @@ fn action(deed: &Deed, now: Timestamp, names: &Names) -> Action {
     }
 }
 
-/// Returns the answer to a batch.
+/// Returns the response to a batch.
 pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> BatchResponse {
     let done = work.done.clamp(1, batch.operations.len());
     let operations = &batch.operations[..done];
@@ -420,13 +426,13 @@ pub(super) fn work_off(batch: &BatchItem, work: &BatchWork, now: Timestamp) -> B
     }
 }
 
-/// Converts the model's answer into the engine's.
-pub(super) fn batch_for_engine(answer: &BatchResponse) -> EngineBatchAnswer {
-    let results = answer.results.iter().map(|finish| match finish {
+/// Converts the model's response into the engine's.
+pub(super) fn batch_for_engine(response: &BatchResponse) -> EngineBatchResponse {
+    let results = response.results.iter().map(|finish| match finish {
         Finish::Succeeded(output) => OperationResult::Completed(output.clone().map(Into::into)),
         Finish::Failed(text) => OperationResult::Failed(worker_failure(text)),
     });
-    let actions = answer.sent.iter().cloned().map(|sent| match sent {
+    let actions = response.sent.iter().cloned().map(|sent| match sent {
         Sent::Signal {
             target,
             operation,
@@ -453,10 +459,10 @@ pub(super) fn batch_for_engine(answer: &BatchResponse) -> EngineBatchAnswer {
             trace: None,
         },
     });
-    EngineBatchAnswer {
+    EngineBatchResponse {
         results: results.collect(),
-        state: answer.state.clone().map(Into::into),
+        state: response.state.clone().map(Into::into),
         actions: actions.collect(),
-        ..EngineBatchAnswer::default()
+        ..EngineBatchResponse::default()
     }
 }

@@ -40,16 +40,16 @@ impl World {
             Step::Manage { pick, how } => self.manage(*pick, *how),
             Step::PurgeEntity { pick } => self.purge_entity(*pick),
             Step::Turn { pick, work } => match self.take_turn(*pick)? {
-                Some(turn) => self.answer_turn(&turn, work),
+                Some(turn) => self.respond_to_turn(&turn, work),
                 None => Ok(()),
             },
             Step::TakeTurn { pick } => self.take_turn(*pick).map(drop),
-            Step::AnswerTurn { pick, work } => {
+            Step::CompleteTurn { pick, work } => {
                 let out: Vec<_> = self.turns_out.values().cloned().collect();
-                pick_from(&out, *pick).map_or(Ok(()), |turn| self.answer_turn(&turn, work))
+                pick_from(&out, *pick).map_or(Ok(()), |turn| self.respond_to_turn(&turn, work))
             }
             Step::StaleTurn { pick, work } => pick_from(&self.old_turns, *pick)
-                .map_or(Ok(()), |turn| self.answer_turn(&turn, work)),
+                .map_or(Ok(()), |turn| self.respond_to_turn(&turn, work)),
             Step::FinishTask { pick, fails } => self.finish_task(*pick, *fails),
             Step::StaleTask { pick } => self.repeat_result(*pick),
             Step::Fire { pick } => {
@@ -71,16 +71,16 @@ impl World {
                 delay,
             } => self.signal(*pick, *request, *delay),
             Step::Batch { pick, work } => match self.take_batch(*pick)? {
-                Some(batch) => self.answer_batch(&batch, work),
+                Some(batch) => self.respond_to_batch(&batch, work),
                 None => Ok(()),
             },
             Step::TakeBatch { pick } => self.take_batch(*pick).map(drop),
-            Step::AnswerBatch { pick, work } => {
+            Step::CompleteBatch { pick, work } => {
                 let out: Vec<_> = self.batches_out.values().cloned().collect();
-                pick_from(&out, *pick).map_or(Ok(()), |batch| self.answer_batch(&batch, work))
+                pick_from(&out, *pick).map_or(Ok(()), |batch| self.respond_to_batch(&batch, work))
             }
             Step::StaleBatch { pick, work } => pick_from(&self.old_batches, *pick)
-                .map_or(Ok(()), |batch| self.answer_batch(&batch, work)),
+                .map_or(Ok(()), |batch| self.respond_to_batch(&batch, work)),
             Step::GiveUpBatch { pick } => self.give_up_batch(*pick),
             Step::Release { pick } => {
                 self.release_one(*pick);

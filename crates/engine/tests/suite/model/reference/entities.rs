@@ -197,13 +197,17 @@ impl Model {
     /// CompleteEntityTask. The state becomes what the worker says, and operations without a result stay at the front.
     /// Callers get their results, once. Then the messages of the operations are sent, and then the next lock request in
     /// the queue is granted.
-    pub(crate) fn answer_batch(&mut self, batch: &BatchItem, answer: &BatchResponse) -> Reply {
+    pub(crate) fn respond_to_batch(
+        &mut self,
+        batch: &BatchItem,
+        response: &BatchResponse,
+    ) -> Reply {
         if !self.is_current_batch(batch) {
             return Reply::Stale;
         }
-        self.entity(&batch.entity).state.clone_from(&answer.state);
-        self.commit_batch(batch, answer.results.iter().cloned().map(said));
-        for sent in &answer.sent {
+        self.entity(&batch.entity).state.clone_from(&response.state);
+        self.commit_batch(batch, response.results.iter().cloned().map(said));
+        for sent in &response.sent {
             self.send_from_entity(&batch.entity, sent);
         }
         self.let_in(&batch.entity);
@@ -233,20 +237,24 @@ impl Model {
         let entity = self.entity(&batch.entity);
         entity.modified = Some(now);
         entity.episode = episode;
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let mut left = batch.operations.len();
         for result in results.take(left) {
             left -= 1;
             let request = entity.take_first().request;
             if let Some((instance, execution)) = request.caller {
-                answers.push((instance, execution, answer(request.id, result)));
+                responses.push((instance, execution, result_event(request.id, result)));
             }
         }
         if loses {
             (0..left).for_each(|_| drop(entity.take_first()));
         }
-        for (instance, execution, event) in answers {
-            self.send(&batch.entity, &instance, Says::Answer { execution, event });
+        for (instance, execution, event) in responses {
+            self.send(
+                &batch.entity,
+                &instance,
+                Says::OperationResult { execution, event },
+            );
         }
     }
 
@@ -325,8 +333,8 @@ impl Model {
         dropped.extend(old.scheduled.into_values());
         for Operation { request, .. } in dropped {
             if let Some((instance, execution)) = request.caller {
-                let event = answer(request.id, Err(Failure::ByServer));
-                self.send(id, &instance, Says::Answer { execution, event });
+                let event = result_event(request.id, Err(Failure::ByServer));
+                self.send(id, &instance, Says::OperationResult { execution, event });
             }
         }
         self.let_in(id);
@@ -342,7 +350,7 @@ fn said(finish: Finish) -> Result<Text, Failure> {
     }
 }
 
-fn answer(request: Id, result: Result<Text, Failure>) -> Event {
+fn result_event(request: Id, result: Result<Text, Failure>) -> Event {
     Event::inbound(match result {
         Ok(output) => What::OperationCompleted { request, output },
         Err(failure) => What::OperationFailed { request, failure },

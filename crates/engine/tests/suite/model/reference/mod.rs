@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! orchestrations.rs   instances: how they begin, their inbox, and when a turn is due
-//! turns.rs            hands out turns and commits answers: actions, the end, the next generation
+//! turns.rs            hands out turns and commits responses: actions, the end, the next generation
 //! children.rs         sub-orchestrations and their results
 //! descendants.rs      children that are no longer waited for
 //! time.rs             timers, and operations that are not due

@@ -58,7 +58,7 @@ pub(super) enum Says {
     /// Run an operation, if the receiver is an entity.
     Operation(Operation),
     /// The result of an operation.
-    Answer { execution: Id, event: Event },
+    OperationResult { execution: Id, event: Event },
     /// Lock this entity for a critical section.
     Lock { section: Section, position: usize },
     /// Release this entity.
@@ -142,7 +142,7 @@ impl Model {
             Says::Report(report) => self.report_arrives(&to, report),
             Says::Rewind(child) => self.rewind_child(&to, child),
             Says::Operation(operation) => self.operation_arrives(&to, operation),
-            Says::Answer { execution, event } => {
+            Says::OperationResult { execution, event } => {
                 self.tell(&to, Some(&execution), event);
             }
             Says::Lock { section, position } => self.lock_wanted(&to, section, position),

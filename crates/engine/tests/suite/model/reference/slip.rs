@@ -13,7 +13,7 @@ pub(crate) enum Slip {
     CarriedEventsAreForgotten,
     /// Continue-as-new drops the events that no turn had taken.
     WaitingEventsAreForgotten,
-    /// An answer to a turn counts even if another one was committed in between.
+    /// A response to a turn counts even if another one was committed in between.
     StaleTurnsCount,
     /// Timers fire before they are due.
     TimersFireEarly,
@@ -51,7 +51,7 @@ pub(crate) enum Slip {
     EventsAreNeverRejected,
     /// A child does not inherit tags.
     ChildrenForgetTags,
-    /// Operations without a result in the worker's answer are lost.
+    /// Operations without a result in the worker's response are lost.
     PartialBatchesLoseTheRest,
     /// A custom status is lost with its generation.
     CustomStatusEndsWithItsGeneration,

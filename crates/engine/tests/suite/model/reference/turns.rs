@@ -1,7 +1,7 @@
-//! Turns: what a worker gets, and how its answer is committed.
+//! Turns: what a worker gets, and how its response is committed.
 //!
 //! A history is the concatenation of committed turns: OrchestratorStarted, the consumed messages, and the events of the
-//! actions. An answer is applied completely or not at all.
+//! actions. A response is applied completely or not at all.
 
 use longhaul_types::Timestamp;
 
@@ -14,7 +14,7 @@ use super::post::Says;
 use super::slip::Slip;
 use super::time::Timer;
 use crate::model::values::{
-    Act, Deed, Event, Failure, Finish, Id, Reply, Request, Status, Text, TurnAnswer, What,
+    Act, Deed, Event, Failure, Finish, Id, Reply, Request, Status, Text, TurnResponse, What,
 };
 
 /// An activity without a result.
@@ -78,7 +78,7 @@ impl Model {
             && timers.into_iter().all(|due| due <= started)
     }
 
-    /// Returns whether an answer to the turn would still count: the instance is live, and nothing was committed since.
+    /// Returns whether a response to the turn would still count: the instance is live, and nothing was committed since.
     pub(crate) fn is_current(&self, turn: &TurnItem) -> bool {
         let instance = self.instances.get(&turn.instance);
         instance.is_some_and(|it| it.is_live() && it.episode == turn.episode)
@@ -88,11 +88,11 @@ impl Model {
     ///
     /// If the worker says how many messages it has consumed, the others stay in the inbox, before those that arrived
     /// later. The start of an execution is always consumed.
-    pub(crate) fn answer_turn(
+    pub(crate) fn respond_to_turn(
         &mut self,
         turn: &TurnItem,
         started: Timestamp,
-        answer: &TurnAnswer,
+        response: &TurnResponse,
     ) -> Reply {
         let counts = self.slips(Slip::StaleTurnsCount) && self.could_be_taken(turn);
         if !counts && !self.is_current(turn) {
@@ -101,7 +101,7 @@ impl Model {
         let (id, now) = (turn.instance.as_str(), self.now);
         let instance = self.instance(id);
         let fewest = usize::from(instance.history.is_empty());
-        let taken = answer.processed.map_or(turn.new.len(), |processed| {
+        let taken = response.processed.map_or(turn.new.len(), |processed| {
             (processed as usize).clamp(fewest, turn.new.len())
         });
         let taken = instance.inbox.drain(..taken).map(|it| it.event);
@@ -117,8 +117,8 @@ impl Model {
         instance.clock = Some(started);
         instance.updated = now;
         instance.status = status_after(instance.status, &taken);
-        instance.set_custom_status(answer.custom_status.as_deref());
-        self.act(id, answer, &taken);
+        instance.set_custom_status(response.custom_status.as_deref());
+        self.act(id, response, &taken);
         let instance = self.instance(id);
         if !matches!(instance.status, Status::Failed | Status::Terminated) {
             instance.withdrawn.clear();
@@ -139,14 +139,14 @@ impl Model {
 
     /// Applies the actions in their order, and the one that ends the execution last. If there are several of these, the
     /// one with the lowest id counts.
-    fn act(&mut self, id: &str, answer: &TurnAnswer, taken: &[Event]) {
+    fn act(&mut self, id: &str, response: &TurnResponse, taken: &[Event]) {
         let ends =
             |act: &&Act| matches!(act.deed, Deed::Complete { .. } | Deed::ContinueAsNew { .. });
         let made_after = self.number();
-        let ending = answer.acts.iter().filter(ends).min_by_key(|act| act.id);
+        let ending = response.acts.iter().filter(ends).min_by_key(|act| act.id);
         let goes_on = matches!(ending, Some(act) if matches!(act.deed, Deed::ContinueAsNew { .. }));
         let mut sent_on = Vec::new();
-        for act in answer.acts.iter().filter(|act| !ends(act)) {
+        for act in response.acts.iter().filter(|act| !ends(act)) {
             match &act.deed {
                 // The timers of a generation are dropped at its end.
                 Deed::Timer { .. } if goes_on => {}
@@ -546,7 +546,7 @@ impl Model {
 }
 
 impl super::orchestrations::Instance {
-    /// Sets the custom status. Workers send the whole status with every answer, and an absent one clears it. But the
+    /// Sets the custom status. Workers send the whole status with every response, and an absent one clears it. But the
     /// status of an earlier generation stays until the current one sets its own.
     fn set_custom_status(&mut self, status: Option<&str>) {
         match status {

@@ -1,4 +1,4 @@
-//! Processing of workers' answers to batches, and the limits of a batch.
+//! Processing of workers' responses to batches, and the limits of a batch.
 
 use std::time::Duration;
 
@@ -78,23 +78,23 @@ fn done(results: usize) -> Vec<OperationResult> {
     (0..results).map(result).collect()
 }
 
-fn judged(answer: BatchResponse) -> BatchDecision {
+fn judged(response: BatchResponse) -> BatchDecision {
     let mut drawn = 0u8;
-    decide(&three().context, answer, START, &mut || {
+    decide(&three().context, response, START, &mut || {
         drawn += 1;
         ExecutionId::from_random([drawn; 16])
     })
 }
 
-fn committed(answer: BatchResponse) -> CompleteBatch {
-    match judged(answer) {
+fn committed(response: BatchResponse) -> CompleteBatch {
+    match judged(response) {
         BatchDecision::Commit(complete) => *complete,
         other => panic!("not committed: {other:?}"),
     }
 }
 
-/// Returns the answers as texts; a dash for signals.
-fn answers(complete: &CompleteBatch) -> Vec<String> {
+/// Returns the results as texts; a dash for signals.
+fn result_texts(complete: &CompleteBatch) -> Vec<String> {
     let text = |event: &Bytes| match event.is_empty() {
         true => "-".to_owned(),
         false => event_text(&decode(event)),
@@ -119,7 +119,7 @@ fn each_caller_gets_the_result_of_its_own_operation() {
         "-",
         "EntityOperationFailed @0 request=c3 failure=Oops:'no luck'!",
     ];
-    assert_eq!(answers(&complete), expected);
+    assert_eq!(result_texts(&complete), expected);
     assert_eq!(complete.state, StateChange::Set(Some("after".into())));
     assert_eq!(complete.batch, 0);
     assert!(complete.messages.is_empty());
@@ -127,30 +127,30 @@ fn each_caller_gets_the_result_of_its_own_operation() {
 
 #[test]
 fn results_count_from_the_front_and_never_beyond_the_batch() {
-    let answered = |results| {
-        let answer = BatchResponse {
+    let with_results = |results| {
+        let response = BatchResponse {
             results: done(results),
             ..BatchResponse::default()
         };
-        answers(&committed(answer))
+        result_texts(&committed(response))
     };
     let first = "EntityOperationCompleted @0 request=c1 output='result 0'";
     let third = "EntityOperationCompleted @0 request=c3 output='result 2'";
-    assert_eq!(answered(1), [first]);
-    assert_eq!(answered(2), [first, "-"]);
-    assert_eq!(answered(3), [first, "-", third]);
-    assert_eq!(answered(9), [first, "-", third]);
+    assert_eq!(with_results(1), [first]);
+    assert_eq!(with_results(2), [first, "-"]);
+    assert_eq!(with_results(3), [first, "-", third]);
+    assert_eq!(with_results(9), [first, "-", third]);
 }
 
 #[test]
-fn the_state_is_what_was_answered_and_absent_is_not_empty() {
+fn the_state_is_what_was_returned_and_absent_is_not_empty() {
     let state = |state: Option<&'static str>| {
-        let answer = BatchResponse {
+        let response = BatchResponse {
             results: done(3),
             state: state.map(Into::into),
             ..BatchResponse::default()
         };
-        committed(answer).state
+        committed(response).state
     };
     assert_eq!(state(None), StateChange::Set(None));
     assert_eq!(state(Some("")), StateChange::Set(Some(Bytes::new())));
@@ -165,7 +165,7 @@ fn what_a_worker_could_not_run_is_not_committed() {
         failure: failure.cloned(),
         ..BatchResponse::default()
     };
-    let later = |verdict| match verdict {
+    let later = |decision| match decision {
         BatchDecision::Later(reason) => reason,
         other => panic!("{other:?}"),
     };
@@ -179,7 +179,7 @@ fn what_a_worker_could_not_run_is_not_committed() {
         Some(reason.clone()),
         "a failure of the worker counts although it sent some results"
     );
-    assert_eq!(answers(&committed(failing(3, Some(&reason)))).len(), 3);
+    assert_eq!(result_texts(&committed(failing(3, Some(&reason)))).len(), 3);
 
     let stateless = BatchResponse {
         requires_state: true,
@@ -189,7 +189,7 @@ fn what_a_worker_could_not_run_is_not_committed() {
 }
 
 #[test]
-fn giving_up_answers_callers_and_touches_nothing_else() {
+fn giving_up_responds_to_callers_and_touches_nothing_else() {
     let failure = event::failure_details("Hopeless", "no worker can");
     let complete = give_up(&three().context, &failure, START);
     let expected = [
@@ -197,7 +197,7 @@ fn giving_up_answers_callers_and_touches_nothing_else() {
         "-",
         "EntityOperationFailed @0 request=c3 failure=Hopeless:'no worker can'!",
     ];
-    assert_eq!(answers(&complete), expected);
+    assert_eq!(result_texts(&complete), expected);
     assert_eq!(complete.state, StateChange::Keep);
     assert!(complete.messages.is_empty());
 }
@@ -290,11 +290,11 @@ fn a_batch_has_one_name_however_often_it_is_handed_out() {
     let again = cluster.take_batch("@a@1").expect("ready").context;
     assert_eq!(first.execution, again.execution);
     assert_eq!(first.execution.as_str().len(), 32);
-    let answer = BatchResponse {
+    let response = BatchResponse {
         results: done(1),
         ..BatchResponse::default()
     };
-    let BatchDecision::Commit(complete) = cluster.judge(&first, answer) else {
+    let BatchDecision::Commit(complete) = cluster.judge(&first, response) else {
         panic!("one was done");
     };
     cluster.apply(0, Command::CompleteBatch(complete));
@@ -341,11 +341,11 @@ fn an_entity_without_a_state_wakes_the_leader_once_a_minute_and_not_for_every_ba
         };
         let signaled = cluster.apply(0, signal);
         let batch = cluster.take_batch("@a@1").expect("ready");
-        let answer = BatchResponse {
+        let response = BatchResponse {
             results: done(1),
             ..BatchResponse::default()
         };
-        let BatchDecision::Commit(complete) = cluster.judge(&batch.context, answer) else {
+        let BatchDecision::Commit(complete) = cluster.judge(&batch.context, response) else {
             panic!("one was done");
         };
         let completed = cluster.apply(0, Command::CompleteBatch(complete));
