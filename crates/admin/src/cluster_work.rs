@@ -12,7 +12,7 @@ use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::HubId;
 use tokio::sync::watch;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 use wire::node_request::Kind as Question;
 
 use super::cluster_source::Cluster;
@@ -63,10 +63,10 @@ impl ClusterWork {
 
     async fn reports(&self, nodes: &[NodeId], hub_id: u32) -> Reports {
         let question = Question::Work(wire::GetWorkRequest { hub_id });
-        let answers = self.nodes.ask_all(nodes, &question).await;
-        let work = answers.into_iter().map(|(node, answer)| {
-            let work = answer.and_then(|answer| match answer {
-                Answer::Work(work) => Some(work),
+        let responses = self.nodes.ask_all(nodes, &question).await;
+        let work = responses.into_iter().map(|(node, response)| {
+            let work = response.and_then(|response| match response {
+                NodeResponse::Work(work) => Some(work),
                 _ => None,
             });
             (node, work)
@@ -114,8 +114,8 @@ async fn without_overlap<F: Future<Output = Reports>>(mut ask: impl FnMut() -> F
 
 fn has_overlap(reports: &Reports) -> bool {
     let mut seen = BTreeSet::new();
-    let answered = reports.iter().filter_map(|(_, work)| work.as_ref());
-    answered
+    let reported = reports.iter().filter_map(|(_, work)| work.as_ref());
+    reported
         .flat_map(|work| &work.partitions)
         .any(|id| !seen.insert(id))
 }

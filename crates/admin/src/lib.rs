@@ -9,7 +9,7 @@
 //!          └─ nodes ═ local_node     requests to the nodes, and their handler
 //! node_poller                        compares clocks and learns of backups, every 15 s
 //! external_scaler                    the service that KEDA calls
-//! recent_stats                       the figures of the last hours
+//! recent_stats                       the stats of the last hours
 //! schedule_monitor                   checks the schedules in the partitions that this node leads
 //! cluster_source                     interface to the meta group
 //! ```
@@ -134,7 +134,7 @@ impl Admin {
             cluster: Arc::new(node.meta.clone()),
             clock: node.machine.clock.clone(),
             labels: node.labels.clone(),
-            patience: config.attention.waiting_after,
+            overdue_after: config.attention.waiting_after,
             findings: ScheduleFindings::default(),
         };
         let service = service(AdminSetup {

@@ -11,7 +11,7 @@ use longhaul_peer::Links;
 use longhaul_proto::admin::v1 as wire;
 use longhaul_replication::NodeId;
 use longhaul_types::Timestamp;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 use wire::node_request::Kind as Request;
 
 use super::backup::{Copies, LastBackup, status};
@@ -79,32 +79,32 @@ impl LocalNode {
         &*self.clock
     }
 
-    pub(super) async fn answer(&self, request: Request) -> Answer {
+    pub(super) async fn respond(&self, request: Request) -> NodeResponse {
         match request {
-            Request::Report(_) => Answer::Report(self.report()),
+            Request::Report(_) => NodeResponse::Report(self.report()),
             Request::Hold(hold) => {
                 let time = Duration::from_millis(hold.milliseconds);
                 self.copies.hold(time).await;
-                Answer::Done(wire::Done {})
+                NodeResponse::Done(wire::Done {})
             }
             Request::Pin(pin) => self.copies.pin(pin.backup, pin.partition).await,
             Request::Read(read) => self.copies.read(read).await,
             Request::Keep(keep) => self.copies.keep(keep.backup),
             Request::Release(release) => {
                 self.copies.release(release.backup);
-                Answer::Done(wire::Done {})
+                NodeResponse::Done(wire::Done {})
             }
             Request::Upload(_) => match &self.safeguards.continuous {
                 Some(backup) => match backup.upload_now().await {
-                    Ok(()) => Answer::Done(wire::Done {}),
-                    Err(reason) => Answer::Failed(reason),
+                    Ok(()) => NodeResponse::Done(wire::Done {}),
+                    Err(reason) => NodeResponse::Failed(reason),
                 },
-                None => Answer::Failed("backup.url is not set".to_owned()),
+                None => NodeResponse::Failed("backup.url is not set".to_owned()),
             },
             Request::Work(request) => {
-                Answer::Work(work::here(self.node, &self.partitions, request.hub_id))
+                NodeResponse::Work(work::here(self.node, &self.partitions, request.hub_id))
             }
-            Request::Course(request) => Answer::Course(self.series.to_wire(
+            Request::Course(request) => NodeResponse::Course(self.series.to_wire(
                 request,
                 self.clock.now(),
                 &self.partitions,
@@ -113,7 +113,7 @@ impl LocalNode {
                 let (hub, selected) = work::awaited(request);
                 let streams = self.partitions.worker_streams();
                 streams.arrival(hub, selected).await;
-                Answer::Done(wire::Done {})
+                NodeResponse::Done(wire::Done {})
             }
         }
     }

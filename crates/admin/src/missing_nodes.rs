@@ -7,7 +7,7 @@ use longhaul_node::findings::FindingKind;
 use longhaul_proto::admin::v1::{Finding, Severity};
 
 /// Returns the names of the missing nodes. None are missing once the cluster has as many members as the list has names, because
-/// other nodes have taken their places.
+/// other nodes have replaced them.
 pub(super) fn names<'a>(first_nodes: &'a [String], catalog: &Catalog) -> Vec<&'a str> {
     let members = &catalog.members;
     if members.present().count() >= first_nodes.len() {

@@ -56,13 +56,13 @@ pub(super) fn run(
             };
             let count = members.len();
             let reports = nodes.reports(members.clone()).await;
-            // While a cluster starts, it is normal that some nodes do not answer yet.
+            // While a cluster starts, it is normal that some nodes do not respond yet.
             for catalog in cluster.copy().iter().filter(|_| has_started) {
                 for (id, member) in catalog.members.present() {
-                    let (node, answers) = (&member.described.name, reports.contains_key(&id.0));
-                    if answers && silent.remove(&id) {
+                    let (node, responds) = (&member.described.name, reports.contains_key(&id.0));
+                    if responds && silent.remove(&id) {
                         tracing::info!(%node, "a node answers again");
-                    } else if !answers && members.contains(&id) && silent.insert(id) {
+                    } else if !responds && members.contains(&id) && silent.insert(id) {
                         tracing::warn!(%node, "a node does not answer; other nodes lead its partitions if they have a majority");
                     }
                 }

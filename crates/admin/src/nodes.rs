@@ -16,7 +16,7 @@ use longhaul_replication::NodeId;
 use prost::Message;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 use wire::node_request::Kind as Request;
 
 use super::health::Report;
@@ -91,10 +91,14 @@ impl Nodes {
     }
 
     /// Sends a request to a node, which may be this one.
-    pub(super) async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, NodeFailure> {
+    pub(super) async fn ask(
+        &self,
+        node: NodeId,
+        request: Request,
+    ) -> Result<NodeResponse, NodeFailure> {
         let failed = |reason: String| NodeFailure::Failed { node, reason };
-        let answer = if node == self.here.node() {
-            self.here.answer(request).await
+        let response = if node == self.here.node() {
+            self.here.respond(request).await
         } else {
             let others = self.others.as_ref();
             let others = others
@@ -103,20 +107,20 @@ impl Nodes {
                 kind: Some(request),
             };
             let asked = others.rpc.call(node, request.encode_to_vec().into());
-            let answer = asked.await.map_err(|error| failed(error.to_string()))?;
-            let answer = wire::NodeAnswer::decode(answer);
-            let answer = answer.map_err(|error| failed(error.to_string()))?.kind;
-            answer.ok_or_else(|| {
+            let response = asked.await.map_err(|error| failed(error.to_string()))?;
+            let response = wire::NodeAnswer::decode(response);
+            let response = response.map_err(|error| failed(error.to_string()))?.kind;
+            response.ok_or_else(|| {
                 failed("the response has an unknown type; the node runs another release".to_owned())
             })?
         };
-        match answer {
-            Answer::Failed(reason) => Err(failed(reason)),
-            Answer::NotLeader(wire::NotLeader { leader }) => Err(NodeFailure::NotLeader {
+        match response {
+            NodeResponse::Failed(reason) => Err(failed(reason)),
+            NodeResponse::NotLeader(wire::NotLeader { leader }) => Err(NodeFailure::NotLeader {
                 node,
                 leader: leader.map(NodeId),
             }),
-            answer => Ok(answer),
+            response => Ok(response),
         }
     }
 
@@ -142,21 +146,21 @@ impl Nodes {
         &self,
         nodes: &[NodeId],
         request: &Request,
-    ) -> Vec<(NodeId, Option<Answer>)> {
+    ) -> Vec<(NodeId, Option<NodeResponse>)> {
         let asked = nodes.iter().map(|node| async move {
-            let answer = self.ask(*node, request.clone());
-            let answer = tokio::time::timeout(REPORT_TIMEOUT, answer).await;
-            (*node, answer.ok().and_then(Result::ok))
+            let response = self.ask(*node, request.clone());
+            let response = tokio::time::timeout(REPORT_TIMEOUT, response).await;
+            (*node, response.ok().and_then(Result::ok))
         });
         join_all(asked).await
     }
 
     async fn report(&self, node: NodeId) -> Option<Report> {
         let (before, began) = (self.here.clock_ms(), Instant::now());
-        let answer = self
+        let response = self
             .ask(node, Request::Report(wire::ReportRequest {}))
             .await;
-        let Ok(Answer::Report(message)) = answer else {
+        let Ok(NodeResponse::Report(message)) = response else {
             return None;
         };
         let after = before + super::view::milliseconds(began.elapsed());
@@ -201,8 +205,10 @@ impl RpcHandler for RequestHandler {
         async move {
             let request = wire::NodeRequest::decode(request);
             let kind = match request.ok().and_then(|request| request.kind) {
-                Some(request) => here.answer(request).await,
-                None => Answer::Failed("unknown request; the node runs another release".to_owned()),
+                Some(request) => here.respond(request).await,
+                None => NodeResponse::Failed(
+                    "unknown request; the node runs another release".to_owned(),
+                ),
             };
             wire::NodeAnswer { kind: Some(kind) }.encode_to_vec().into()
         }

@@ -20,7 +20,7 @@ use longhaul_replication::NodeId;
 use longhaul_types::PartitionId;
 use longhaul_types::limits::PARTITIONS_MAX;
 
-/// The time that a new member has to answer its first ping.
+/// The time that a new member has to respond to its first ping.
 const FIRST_CONTACT: Duration = Duration::from_secs(5);
 
 /// The reason why a change is rejected.
@@ -164,7 +164,7 @@ impl Cluster<'_> {
         usable.map(|(node, _)| node)
     }
 
-    /// Returns whether a node is down only because it has not answered its first ping yet.
+    /// Returns whether a node is down only because it has not responded to its first ping yet.
     fn has_just_joined(&self, node: NodeId) -> bool {
         let contact = self.status.contacts.get(&node);
         matches!(contact, Some(Contact::Down(since)) if *since < FIRST_CONTACT)

@@ -94,7 +94,7 @@ impl RecentStats {
         ended.record(now, by_name);
     }
 
-    /// Returns the requested steps, failures and figures by name.
+    /// Returns the requested steps, failures and stats by name.
     pub(crate) fn to_wire(
         &self,
         request: wire::GetCourseRequest,

@@ -72,7 +72,7 @@ pub(crate) struct Monitor {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) labels: MetricLabels,
     /// How late a run can be before that is a problem.
-    pub(crate) patience: Duration,
+    pub(crate) overdue_after: Duration,
     pub(crate) findings: ScheduleFindings,
 }
 
@@ -158,7 +158,7 @@ impl Monitor {
                                 schedule,
                                 hub: name,
                                 now,
-                                patience: self.patience,
+                                patience: self.overdue_after,
                             };
                             self.check_one(partition, *hub, check, &mut checked).await?;
                         }

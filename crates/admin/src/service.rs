@@ -13,7 +13,7 @@ use longhaul_work_reports::attention;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 use wire::admin_server::Admin;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 use wire::node_request::Kind as Question;
 use wire::{set_node_state_request as state_request, transfer_leader_request as transfer_request};
 
@@ -119,13 +119,15 @@ impl Service {
         findings
     }
 
-    /// Returns the figures of these nodes together.
+    /// Returns the stats of these nodes together.
     async fn series(&self, nodes: &[NodeId], request: wire::GetCourseRequest) -> wire::Course {
-        let answers = self.nodes.ask_all(nodes, &Question::Course(request)).await;
-        let all_series = answers.into_iter().filter_map(|(_, answer)| match answer? {
-            Answer::Course(series) => Some(series),
-            _ => None,
-        });
+        let responses = self.nodes.ask_all(nodes, &Question::Course(request)).await;
+        let all_series = responses
+            .into_iter()
+            .filter_map(|(_, response)| match response? {
+                NodeResponse::Course(series) => Some(series),
+                _ => None,
+            });
         let mut all_series: Vec<wire::Course> = all_series.collect();
         let names = recent_stats::merge_names(all_series.iter_mut().map(|it| it.names.take()));
         let known_since_ms = all_series.iter().map(|series| series.known_since_ms).max();
@@ -280,7 +282,7 @@ impl Admin for Service {
             catalog: &catalog,
             status: &status,
         };
-        // A decommission can be repeated, because its first answer may have been lost.
+        // A decommission can be repeated, because its first response may have been lost.
         if wanted == MemberState::Leaving
             && let Some(node) = cluster.gone(&called)
         {

@@ -19,16 +19,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(86_400);
 /// A limiter that is missing is reported when work has waited for longer than this. A change of leaders takes less time.
 const LIMITER_GAP_MAX: Duration = Duration::from_secs(5);
 
-/// Maximum number of instances that are named as holding places.
+/// Maximum number of instances that are named as holding slots.
 const HOLDERS_MAX: usize = 3;
 
 /// Adds the numbers of a partition.
-pub(super) fn add_partition(
-    work: &mut wire::Work,
-    figures: PartitionQueueStats,
-    map: &PartitionMap,
-) {
-    let queues = figures
+pub(super) fn add_partition(work: &mut wire::Work, stats: PartitionQueueStats, map: &PartitionMap) {
+    let queues = stats
         .queues
         .into_iter()
         .map(|((hub, name), it)| wire::QueueWork {
@@ -40,17 +36,17 @@ pub(super) fn add_partition(
             instances: it.instances,
             holders: it.holders.iter().map(ToString::to_string).collect(),
             per_second: it.per_second,
-            orphans: figures.orphans.get(&(hub, name)).map(holders::orphans),
+            orphans: stats.orphans.get(&(hub, name)).map(holders::orphans),
             deadlocks: holders::deadlocks(&it.deadlocks),
         });
-    let unknown = figures
+    let unknown = stats
         .unknown
         .into_iter()
         .map(|(hub, name)| wire::UnknownQueue {
             hub_id: hub.0,
             name,
         });
-    let limiters = figures.limiters.into_iter().map(|it| limiter(it, map));
+    let limiters = stats.limiters.into_iter().map(|it| limiter(it, map));
     merge(
         work,
         queues.collect(),
@@ -59,8 +55,8 @@ pub(super) fn add_partition(
     );
 }
 
-fn limiter(figures: LimiterStats, map: &PartitionMap) -> wire::Limiter {
-    let is_unheard = |range| figures.unheard.iter().any(|it| it.covers(range));
+fn limiter(stats: LimiterStats, map: &PartitionMap) -> wire::Limiter {
+    let is_unheard = |range| stats.unheard.iter().any(|it| it.covers(range));
     let status = |Status { held_by, room }| wire::QueueStatus {
         held_by: held_by
             .map(|it| it.map_or("", |it| it.name()).to_owned())
@@ -68,14 +64,14 @@ fn limiter(figures: LimiterStats, map: &PartitionMap) -> wire::Limiter {
         room: room.into(),
     };
     wire::Limiter {
-        hub_id: figures.hub.0,
-        is_ready: figures.is_ready,
+        hub_id: stats.hub.0,
+        is_ready: stats.is_ready,
         unheard: map
             .all()
             .filter(|it| map.range(*it).is_some_and(is_unheard))
             .map(|it| it.0.into())
             .collect(),
-        queues: figures
+        queues: stats
             .queues
             .into_iter()
             .map(|(name, it)| (name.to_string(), status(it)))
@@ -95,9 +91,9 @@ pub(super) fn merge(
             .queues
             .binary_search_by(|it| (it.hub_id, &it.name).cmp(&(queue.hub_id, &queue.name)))
         {
-            Err(place) => all.queues.insert(place, queue),
-            Ok(place) => {
-                let known = &mut all.queues[place];
+            Err(index) => all.queues.insert(index, queue),
+            Ok(index) => {
+                let known = &mut all.queues[index];
                 known.waiting += queue.waiting;
                 known.running += queue.running;
                 known.instances += queue.instances;

@@ -46,7 +46,7 @@ struct OfHub<'a> {
     /// The work that none of the connected workers accepts.
     unaccepted: Vec<&'a wire::WaitingWork>,
     workers: Vec<&'a wire::WorkerStream>,
-    /// Workers that hold items and answer no pings.
+    /// Workers that hold items and do not respond to pings.
     unresponsive: Vec<&'a wire::WorkerStream>,
 }
 

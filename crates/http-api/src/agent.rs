@@ -206,7 +206,7 @@ mod tests {
                 said("assistant", &json!({ "$type": "text", "text": "It rains" })),
             ],
         });
-        let [call, answer] =
+        let [call, reply] =
             &read(&json!({ "conversationHistory": [response] })).expect("a conversation")[..]
         else {
             panic!("not two messages");
@@ -218,7 +218,7 @@ mod tests {
         );
         assert_eq!(text(&call.calls[0].result).as_deref(), Some("rain"));
         assert_eq!(
-            (call.tokens, answer.tokens),
+            (call.tokens, reply.tokens),
             (
                 None,
                 Some(Tokens {

@@ -84,7 +84,7 @@ fn page(request: &Request, notice: impl Fn() -> String) -> Response {
         && path != INDEX
         && let Some(file) = Files::get(path)
     {
-        return answer(path, &file, request.headers());
+        return file_response(path, &file, request.headers());
     }
     // A missing file is an error, not a page of the dashboard.
     let is_file =
@@ -93,12 +93,12 @@ fn page(request: &Request, notice: impl Fn() -> String) -> Response {
         return StatusCode::NOT_FOUND.into_response();
     }
     match Files::get(INDEX) {
-        Some(index) => answer(INDEX, &index, request.headers()),
+        Some(index) => file_response(INDEX, &index, request.headers()),
         None => secured(Html(notice()).into_response()),
     }
 }
 
-fn answer(path: &str, file: &EmbeddedFile, headers: &HeaderMap) -> Response {
+fn file_response(path: &str, file: &EmbeddedFile, headers: &HeaderMap) -> Response {
     let etag = etag(file);
     let known = headers
         .get(header::IF_NONE_MATCH)

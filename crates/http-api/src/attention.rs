@@ -14,7 +14,7 @@ use longhaul_work_reports::attention::{groups, reason};
 use crate::render;
 use crate::state::ApiState;
 
-/// Maximum number of groups in an answer.
+/// Maximum number of groups in a response.
 const GROUPS_MAX: usize = 100;
 
 /// Converts the part of a summary whose task hubs `name_of` names. If there are too many groups, it keeps the largest.

@@ -183,8 +183,8 @@ mod tests {
             };
             cache.get("key", Duration::from_secs(1), find).await
         };
-        let answers = tokio::join!(ask(0), ask(1), ask(2), ask(5));
-        assert_eq!(answers, (Ok(0), Ok(0), Ok(1), Ok(1)));
+        let results = tokio::join!(ask(0), ask(1), ask(2), ask(5));
+        assert_eq!(results, (Ok(0), Ok(0), Ok(1), Ok(1)));
     }
 
     #[tokio::test(start_paused = true)]

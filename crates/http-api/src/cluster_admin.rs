@@ -21,7 +21,7 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     /// Returns workers and waiting work.
     fn work(&self, request: wire::GetWorkRequest) -> Reply<'_, wire::Work>;
 
-    /// Returns the figures of the last hours.
+    /// Returns the stats of the last hours.
     fn time_series(&self, request: wire::GetCourseRequest) -> Reply<'_, wire::Course>;
 
     /// Returns the state of the continuous backup.

@@ -1,5 +1,5 @@
 //! Routes of the API for a port that is already open before the node has started, and still open while it stops,
-//! because health probes must be answered during that time.
+//! because health probes need a response during that time.
 
 use std::net::IpAddr;
 use std::sync::Arc;

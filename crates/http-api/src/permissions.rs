@@ -137,21 +137,21 @@ impl Permitted {
         self.0.permissions.in_hub(hub)
     }
 
-    /// Returns whether the caller may see figures of a task hub.
+    /// Returns whether the caller may see stats of a task hub.
     pub(crate) fn sees(&self, hub: &str) -> bool {
         self.observes() || !self.in_hub(hub).is_empty()
     }
 
-    /// Returns whether the caller may see the state of the cluster, and figures of all task hubs.
+    /// Returns whether the caller may see the state of the cluster, and stats of all task hubs.
     pub(crate) fn observes(&self) -> bool {
         self.0.permissions.on_cluster().has(Right::Observe)
     }
 
-    /// Checks that the caller may see figures of a task hub.
+    /// Checks that the caller may see stats of a task hub.
     ///
     /// # Errors
     /// `permission_denied`.
-    pub(crate) fn need_figures(&self, hub: &str) -> Result<(), ApiError> {
+    pub(crate) fn need_stats(&self, hub: &str) -> Result<(), ApiError> {
         match self.sees(hub) {
             true => Ok(()),
             false => self.need(Right::Read, hub),
@@ -300,7 +300,7 @@ mod tests {
         if let Some(sign_in) = sign_in {
             request.extensions_mut().insert(sign_in);
         }
-        routes.oneshot(request).await.expect("answered").status()
+        routes.oneshot(request).await.expect("a response").status()
     }
 
     #[tokio::test]

@@ -223,7 +223,7 @@ struct Inner {
     /// The other failures of these instances.
     other_failures: Cache<(InstanceKey, Time), Vec<FailedStep>>,
     overviews: Cache<(Option<HubId>, u32), Overview>,
-    pulse: Cache<(), (OverviewPoint, Severity)>,
+    live_status: Cache<(), (OverviewPoint, Severity)>,
     listeners: Arc<Semaphore>,
     /// Number of request IDs that were created.
     requests: AtomicU64,
@@ -236,7 +236,7 @@ const HUBS_COUNTED_MAX: usize = 50;
 /// Maximum time that a list of hubs waits for the counts.
 const COUNTS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum age of cached data that changes with every step of the time series.
-const PULSE_AGE: Duration = Duration::from_secs(4);
+const LIVE_STATUS_AGE: Duration = Duration::from_secs(4);
 
 impl ApiState {
     pub(crate) fn new(setup: Setup) -> Self {
@@ -252,7 +252,7 @@ impl ApiState {
             failed_steps: Cache::default(),
             other_failures: Cache::default(),
             overviews: Cache::default(),
-            pulse: Cache::default(),
+            live_status: Cache::default(),
             listeners: Arc::new(Semaphore::new(routes::LISTENERS_MAX)),
             requests: AtomicU64::new(0),
             setup,
@@ -347,10 +347,10 @@ impl ApiState {
         &self.0.listeners
     }
 
-    /// Returns the newest figures and the health of the cluster, cached for all event streams.
-    pub(crate) async fn pulse(&self) -> Result<(OverviewPoint, Severity), ApiError> {
-        let find = routes::pulse(self);
-        self.0.pulse.get((), PULSE_AGE, find).await
+    /// Returns the newest stats and the health of the cluster, cached for all event streams.
+    pub(crate) async fn live_status(&self) -> Result<(OverviewPoint, Severity), ApiError> {
+        let find = routes::live_status(self);
+        self.0.live_status.get((), LIVE_STATUS_AGE, find).await
     }
 
     /// Cached pages of instances, by task hub and query string.

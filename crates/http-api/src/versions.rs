@@ -22,7 +22,7 @@ const UNINDEXED: &str = "the index of waiting work is still being built";
 type Worker<'a> = (&'a WorkerStream, Option<Filters>);
 
 /// Returns the versions of all orchestrations, or of the `only` one that was counted. `counts` has `None` for each partition that did
-/// not answer.
+/// not respond.
 pub(crate) fn summarize(
     counts: Vec<Option<OpenInstances>>,
     work: &Work,

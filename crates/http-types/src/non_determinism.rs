@@ -1,7 +1,7 @@
 //! Recognizes the SDKs' non-determinism errors, for `why` and `longhaul replay`.
 
 /// Parts of these errors, in lower case. A parent's error may repeat only the message of its child's, without the type.
-const SIGNS: [&str; 6] = [
+const SYMPTOMS: [&str; 6] = [
     // The type in Python and JavaScript.
     "nondeterminismerror",
     // The types in .NET and Java.
@@ -17,5 +17,5 @@ const SIGNS: [&str; 6] = [
 #[must_use]
 pub fn is_non_determinism_error(error: &str) -> bool {
     let error = error.to_ascii_lowercase();
-    SIGNS.iter().any(|sign| error.contains(sign))
+    SYMPTOMS.iter().any(|symptom| error.contains(symptom))
 }

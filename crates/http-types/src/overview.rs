@@ -1,4 +1,4 @@
-//! Current figures of the server and their series over the last hours.
+//! Current stats of the server and their series over the last hours.
 
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;

@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use wire::backup_part::Part;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 use wire::node_request::Kind as Request;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -241,7 +241,7 @@ impl Coordinator {
             }
             let pinned = self.nodes.ask(node, Request::Pin(request));
             match tokio::time::timeout(PIN_TIMEOUT, pinned).await {
-                Ok(Ok(Answer::Pinned(copy))) => return Ok((node, copy)),
+                Ok(Ok(NodeResponse::Pinned(copy))) => return Ok((node, copy)),
                 Ok(Ok(_)) => reason = format!("node {node} returned an unexpected response"),
                 Ok(Err(failure)) => {
                     reason = failure.to_string();
@@ -340,13 +340,13 @@ async fn send_rows(
             partition,
             after,
         });
-        let answer = views.nodes.ask(node, read).await;
-        let answer = answer.map_err(|failure| {
+        let response = views.nodes.ask(node, read).await;
+        let response = response.map_err(|failure| {
             Status::unavailable(format!(
                 "the copy of partition {partition} is lost: {failure}; try again"
             ))
         })?;
-        let Answer::Rows(read) = answer else {
+        let NodeResponse::Rows(read) = response else {
             return Err(Status::internal(
                 "unexpected response to a request for rows",
             ));

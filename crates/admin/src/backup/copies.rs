@@ -10,7 +10,7 @@ use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
-use wire::node_answer::Kind as Answer;
+use wire::node_answer::Kind as NodeResponse;
 
 use super::pinned::Pinned;
 
@@ -65,12 +65,12 @@ impl Copies {
     }
 
     /// Pins a view of the present state of a partition, if this node leads it.
-    pub(crate) async fn pin(&self, backup: u64, partition: u32) -> Answer {
+    pub(crate) async fn pin(&self, backup: u64, partition: u32) -> NodeResponse {
         let runtime = u16::try_from(partition)
             .ok()
             .and_then(|id| self.partitions.hosted(PartitionId(id)));
         let Some(runtime) = runtime else {
-            return Answer::NotLeader(wire::NotLeader { leader: None });
+            return NodeResponse::NotLeader(wire::NotLeader { leader: None });
         };
         match pin(&runtime).await {
             Ok(pinned) => {
@@ -82,14 +82,14 @@ impl Copies {
                 });
                 kept.heard = Instant::now();
                 kept.views.insert(partition, Arc::new(pinned));
-                Answer::Pinned(copy)
+                NodeResponse::Pinned(copy)
             }
-            Err(answer) => answer,
+            Err(response) => response,
         }
     }
 
     /// Returns the next rows of a pinned view.
-    pub(crate) async fn read(&self, read: wire::ReadRequest) -> Answer {
+    pub(crate) async fn read(&self, read: wire::ReadRequest) -> NodeResponse {
         let view = {
             let mut backups = self.backups.lock();
             backups.get_mut(&read.backup).and_then(|backup| {
@@ -98,23 +98,23 @@ impl Copies {
             })
         };
         let Some(view) = view else {
-            return Answer::Failed("the copy of this partition was released".to_owned());
+            return NodeResponse::Failed("the copy of this partition was released".to_owned());
         };
         let rows = spawn_blocking(move || view.read(&read.after)).await;
         match rows.expect("reading does not panic") {
-            Ok(rows) => Answer::Rows(rows),
-            Err(failure) => Answer::Failed(failure.to_string()),
+            Ok(rows) => NodeResponse::Rows(rows),
+            Err(failure) => NodeResponse::Failed(failure.to_string()),
         }
     }
 
     /// Records that a backup continues, so that its views are not released.
-    pub(crate) fn keep(&self, backup: u64) -> Answer {
+    pub(crate) fn keep(&self, backup: u64) -> NodeResponse {
         match self.backups.lock().get_mut(&backup) {
             Some(backup) => {
                 backup.heard = Instant::now();
-                Answer::Done(wire::Done {})
+                NodeResponse::Done(wire::Done {})
             }
-            None => Answer::Failed("the copies of this backup were released".to_owned()),
+            None => NodeResponse::Failed("the copies of this backup were released".to_owned()),
         }
     }
 
@@ -157,14 +157,14 @@ impl Backup {
 }
 
 #[expect(clippy::result_large_err, reason = "the error is the response to send")]
-async fn pin(partition: &Partition) -> Result<Pinned, Answer> {
+async fn pin(partition: &Partition) -> Result<Pinned, NodeResponse> {
     let view = partition.pin().await.map_err(|error| match error {
-        ReadError::NotLeader { leader } => Answer::NotLeader(wire::NotLeader {
+        ReadError::NotLeader { leader } => NodeResponse::NotLeader(wire::NotLeader {
             leader: leader.map(|node| node.0),
         }),
-        error => Answer::Failed(error.to_string()),
+        error => NodeResponse::Failed(error.to_string()),
     })?;
     let pinned = spawn_blocking(|| Pinned::new(view)).await;
     let pinned = pinned.expect("reading does not panic");
-    pinned.map_err(|failure| Answer::Failed(failure.to_string()))
+    pinned.map_err(|failure| NodeResponse::Failed(failure.to_string()))
 }

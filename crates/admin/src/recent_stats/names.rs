@@ -1,4 +1,4 @@
-//! Counts ended instances by orchestration name, in slots of 30 seconds, and adds up the figures of several nodes.
+//! Counts ended instances by orchestration name, in slots of 30 seconds, and adds up the stats of several nodes.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -96,7 +96,7 @@ impl StatsByName {
     }
 }
 
-/// Adds up the figures of several nodes. Returns `None` if one of them has none, because the sums would be too low.
+/// Adds up the stats of several nodes. Returns `None` if one of them has none, because the sums would be too low.
 pub(crate) fn merge(
     nodes: impl IntoIterator<Item = Option<OrchestrationNames>>,
 ) -> Option<OrchestrationNames> {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_those_of_the_period_and_add_up_over_nodes() {
+    fn stats_are_those_of_the_period_and_add_up_over_nodes() {
         let order: CountedName = (HubId(1), Some("Order".into()));
         let mut counts = EndedCounts::default();
         for (second, failed) in [(1_000, 5), (4_000, 2), (4_001, 1)] {

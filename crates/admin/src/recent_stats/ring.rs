@@ -38,7 +38,7 @@ struct StepStats {
     failed: u64,
     terminated: u64,
     dispatched: Box<[u32]>,
-    answered: Box<[u32]>,
+    turnaround: Box<[u32]>,
     queued: u64,
     parked: u64,
     workers: Workers,
@@ -184,9 +184,9 @@ impl Step {
             number: self.number,
             ..WireStep::default()
         };
-        for (of, figures) in &self.hubs {
+        for (of, stats) in &self.hubs {
             if hub.is_none_or(|hub| hub == *of) {
-                add(&mut to_wire, figures.to_wire());
+                add(&mut to_wire, stats.to_wire());
             }
         }
         to_wire
@@ -207,7 +207,7 @@ impl StepStats {
         self.terminated += stats.ended.terminated;
         for work in &stats.work {
             put_over(&mut self.dispatched, &work.dispatched);
-            put_over(&mut self.answered, &work.answered);
+            put_over(&mut self.turnaround, &work.answered);
         }
         self.queued += stats.queued;
         self.parked += stats.parked;
@@ -221,7 +221,7 @@ impl StepStats {
             failed: self.failed,
             terminated: self.terminated,
             dispatched: self.dispatched.to_vec(),
-            answered: self.answered.to_vec(),
+            answered: self.turnaround.to_vec(),
             queued: self.queued,
             out: self.workers.out,
             parked: self.parked,

@@ -28,12 +28,12 @@ struct Meta {
 }
 
 impl Meta {
-    fn answer<T: Send + 'static>(&self, answer: T) -> BoxFuture<'static, Result<T, Unavailable>> {
-        let answer = match self.has_majority {
-            true => Ok(answer),
+    fn respond<T: Send + 'static>(&self, value: T) -> BoxFuture<'static, Result<T, Unavailable>> {
+        let response = match self.has_majority {
+            true => Ok(value),
             false => Err(Unavailable::NotApplied("no leader".to_owned())),
         };
-        std::future::ready(answer).boxed()
+        std::future::ready(response).boxed()
     }
 }
 
@@ -43,12 +43,12 @@ impl Cluster for Meta {
     }
 
     fn read(&self) -> BoxFuture<'static, Result<Arc<Catalog>, Unavailable>> {
-        self.answer(self.copy().expect("there"))
+        self.respond(self.copy().expect("there"))
     }
 
     fn propose(&self, command: Command) -> BoxFuture<'static, Result<Reply, Unavailable>> {
         let reply = self.made_up.lock().catalog.apply(command);
-        self.answer(reply)
+        self.respond(reply)
     }
 
     fn status(&self) -> MetaStatus {
@@ -56,7 +56,7 @@ impl Cluster for Meta {
     }
 
     fn leader_status(&self) -> BoxFuture<'static, Result<MetaStatus, Unavailable>> {
-        self.answer(self.status())
+        self.respond(self.status())
     }
 
     fn transfer(
@@ -116,7 +116,7 @@ async fn cluster(service: &Service) -> wire::Cluster {
     let asked = service
         .get_cluster(Request::new(wire::GetClusterRequest {}))
         .await;
-    asked.expect("answered").into_inner()
+    asked.expect("a response").into_inner()
 }
 
 fn wants(node: &str, state: wire::NodeState) -> Request<wire::SetNodeStateRequest> {
@@ -192,10 +192,10 @@ async fn the_cluster_is_shown_with_and_without_a_majority() {
 #[tokio::test]
 async fn allowed_changes_are_applied() {
     let (meta, service) = serve(of_nodes(4), true);
-    let answer = service
+    let response = service
         .set_node_state(wants("n4", wire::NodeState::Leaving))
         .await;
-    assert_eq!(answer.expect("granted").into_inner().node, 4);
+    assert_eq!(response.expect("granted").into_inner().node, 4);
     let state = meta
         .made_up
         .lock()
@@ -206,10 +206,10 @@ async fn allowed_changes_are_applied() {
         .state;
     assert_eq!(state, MemberState::Leaving);
 
-    let answer = service
+    let response = service
         .set_node_state(wants("n4", wire::NodeState::Gone))
         .await;
-    answer.expect("granted");
+    response.expect("granted");
     assert!(meta.made_up.lock().catalog.members.get(NodeId(4)).is_none());
     assert_eq!(cluster(&service).await.nodes.len(), 3);
 }
@@ -262,11 +262,11 @@ async fn leadership_is_transferred_only_to_nodes_that_may_lead() {
             to: Some(transfer_request::To::Id(node)),
         })
     };
-    let answer = service
+    let response = service
         .transfer_leader(request(1, 2))
         .await
         .expect("handed over");
-    assert_eq!(answer.into_inner().node, 2);
+    assert_eq!(response.into_inner().node, 2);
     assert_eq!(*meta.transferred.lock(), [(PartitionId(1), NodeId(2))]);
     for (partition, node, code) in [
         (1, 4, Code::FailedPrecondition),
@@ -274,7 +274,7 @@ async fn leadership_is_transferred_only_to_nodes_that_may_lead() {
         (1, 9, Code::NotFound),
     ] {
         let rejection = service.transfer_leader(request(partition, node)).await;
-        assert_eq!(rejection.expect_err("refused").code(), code);
+        assert_eq!(rejection.expect_err("rejected").code(), code);
     }
     assert_eq!(meta.transferred.lock().len(), 1);
 }
@@ -286,7 +286,7 @@ async fn health_is_that_of_the_cluster_and_of_this_nodes_disk() {
     let (_, service) = serve(made_up, true);
     let report = service.health(Request::new(wire::HealthRequest {})).await;
     let kinds: Vec<String> = report
-        .expect("answered")
+        .expect("a response")
         .into_inner()
         .findings
         .into_iter()
@@ -306,7 +306,7 @@ async fn a_partition_without_a_leader_cannot_be_backed_up() {
     let failure = parts
         .next()
         .await
-        .expect("an answer")
+        .expect("a response")
         .expect_err("no leader");
     assert_eq!(failure.code(), Code::Unavailable);
     assert!(

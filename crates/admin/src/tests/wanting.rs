@@ -165,7 +165,7 @@ fn a_node_with_replicas_cannot_be_removed() {
 #[test]
 fn a_node_that_is_up_cannot_be_replaced() {
     let mut made_up = of_nodes(4);
-    let up = request(&made_up, 1, Leaving, true).expect_err("refused");
+    let up = request(&made_up, 1, Leaving, true).expect_err("rejected");
     assert!(
         matches!(&up, Rejected::NotNow(text) if text.contains("n1 is up")),
         "{up:?}"
@@ -200,7 +200,7 @@ fn partitions_are_led_by_voters_that_may_and_can() {
         (2, 1, "partition 2 does not exist"),
     ] {
         let (Rejected::Unknown(text) | Rejected::NotNow(text)) =
-            may_lead(partition, node).expect_err("refused");
+            may_lead(partition, node).expect_err("rejected");
         assert!(text.contains(says), "{text}");
     }
 }

@@ -92,7 +92,7 @@ fn step(call: &Call) -> Step {
         scheduled_at: Some(call.begin.at),
         started_at: end.and_then(|it| it.delivery.started_at),
         redelivered: end.and_then(|it| it.delivery.redelivered),
-        ended_at: end.map(|it| it.place.at),
+        ended_at: end.map(|it| it.location.at),
         outcome: outcome(call),
         failure: call.error().map(|it| it.in_short()),
         instance_id: call.instance_id.clone(),
@@ -113,7 +113,7 @@ fn difference(left: &Call, right: &Call) -> Option<Difference> {
         return Some(Difference::Outcome);
     }
     let duration = |call: &Call| {
-        Some(call.end.as_ref()?.place.at.milliseconds() - call.begin.at.milliseconds())
+        Some(call.end.as_ref()?.location.at.milliseconds() - call.begin.at.milliseconds())
     };
     if let (Some(a), Some(b)) = (duration(left), duration(right)) {
         let (short, long) = (a.min(b), a.max(b));

@@ -92,7 +92,7 @@ impl Filter {
         around: (Option<&Word>, Option<&Word>),
         clock: &Clock,
     ) -> Result<(), BadFilter> {
-        let of_place = match word.field {
+        let of_position = match word.field {
             None => check_without_field(word, around)?,
             Some(_) => check_for_value(word, around.1)?,
         };
@@ -119,7 +119,7 @@ impl Filter {
             }
             field => literals::check(field, word)?,
         };
-        let warning = of_place.or(of_value);
+        let warning = of_position.or(of_value);
         let as_typed = excerpt::of(&word.as_typed);
         term.warning = warning.map(|it| format!("`{as_typed}`: {it}"));
         Ok(())

@@ -29,7 +29,7 @@ pub(crate) struct QueueFacts<'a> {
 }
 
 impl<'a> QueueFacts<'a> {
-    pub(crate) fn figures(&self, queue: &str) -> Option<&'a admin::QueueWork> {
+    pub(crate) fn stats(&self, queue: &str) -> Option<&'a admin::QueueWork> {
         self.work
             .queues
             .iter()
@@ -56,7 +56,7 @@ impl<'a> QueueFacts<'a> {
     }
 
     pub(crate) fn show(&self, queue: &Queue) -> types::Queue {
-        let figures = self.figures(&queue.name).cloned().unwrap_or_default();
+        let stats = self.stats(&queue.name).cloned().unwrap_or_default();
         let definition = &queue.definition;
         let held_by = if definition.pause.is_some() {
             "pause"
@@ -74,13 +74,13 @@ impl<'a> QueueFacts<'a> {
             name: queue.name.to_string(),
             settings: settings::of(definition),
             pause: definition.pause.as_ref().map(pause),
-            waiting: figures.waiting,
-            oldest_since: render::from_milliseconds(figures.oldest_ms),
-            running: figures.running,
-            instances: figures.instances,
-            per_second: (figures.per_second * 100.0).round() / 100.0,
-            held_by: (figures.waiting > 0).then(|| held_by.to_owned()),
-            orphaned: figures.orphans.map(|it| self.orphaned(it)),
+            waiting: stats.waiting,
+            oldest_since: render::from_milliseconds(stats.oldest_ms),
+            running: stats.running,
+            instances: stats.instances,
+            per_second: (stats.per_second * 100.0).round() / 100.0,
+            held_by: (stats.waiting > 0).then(|| held_by.to_owned()),
+            orphaned: stats.orphans.map(|it| self.orphaned(it)),
         }
     }
 

@@ -39,8 +39,8 @@ impl Past {
             queues: true,
         };
         let end = api.now().parts().0.unsigned_abs() / u64::from(step_seconds);
-        let course = api.admin().time_series(request).await?;
-        let steps = course.steps.into_iter().map(|it| (it.number, it)).collect();
+        let series = api.admin().time_series(request).await?;
+        let steps = series.steps.into_iter().map(|it| (it.number, it)).collect();
         Ok(Self {
             step_seconds,
             end,
@@ -74,7 +74,7 @@ impl Past {
         }
     }
 
-    /// Returns the figures of a step; `None` if no node has measured it.
+    /// Returns the stats of a step; `None` if no node has measured it.
     fn at(&self, number: u64, queue: &str) -> Option<QueueStep> {
         Some(
             self.steps

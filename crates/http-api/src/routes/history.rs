@@ -132,7 +132,7 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
                 .hint("use asc or desc"));
         }
     };
-    let place = match &parameters.cursor {
+    let position = match &parameters.cursor {
         Some(cursor) => Some(cursor::open(cursor)?.parse::<usize>().unwrap_or(0)),
         None => None,
     };
@@ -144,7 +144,7 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
     });
     let first = first.min(total);
     Ok(if descending {
-        let end = place.unwrap_or(total).clamp(first, total);
+        let end = position.unwrap_or(total).clamp(first, total);
         let begin = end.saturating_sub(limit).max(first);
         Window {
             range: begin..end,
@@ -152,7 +152,7 @@ fn window(parameters: &Parameters, restarted: bool, total: usize) -> Result<Wind
             next: (begin > first).then_some(begin),
         }
     } else {
-        let begin = place.unwrap_or(first).clamp(first, total);
+        let begin = position.unwrap_or(first).clamp(first, total);
         let end = begin.saturating_add(limit).min(total);
         Window {
             range: begin..end,
@@ -244,7 +244,7 @@ mod tests {
         let parameters = |limit, order: Option<&str>, cursor: Option<usize>, after| Parameters {
             limit: Some(limit),
             order: order.map(str::to_owned),
-            cursor: cursor.map(|place| cursor::seal(&place.to_string())),
+            cursor: cursor.map(|position| cursor::seal(&position.to_string())),
             after,
             execution_id: None,
             cut: None,
@@ -252,7 +252,7 @@ mod tests {
         // Limit, order, cursor and after; the expected events, and the expected start of the next page.
         let asc = None;
         let desc = Some("desc");
-        for (limit, order, place, after, range, next) in [
+        for (limit, order, position, after, range, next) in [
             (4, asc, None, None, 0..4, Some(4)),
             (4, asc, Some(4), None, 4..8, Some(8)),
             (4, asc, Some(8), None, 8..10, None),
@@ -265,12 +265,12 @@ mod tests {
             (4, desc, Some(2), None, 0..2, None),
             (4, desc, None, Some(7), 8..10, None),
         ] {
-            let asked = parameters(limit, order, place, after);
+            let asked = parameters(limit, order, position, after);
             let window = window(&asked, false, 10).expect("an order");
             assert_eq!(
                 (window.range, window.next),
                 (range, next),
-                "{order:?} {place:?} {after:?}"
+                "{order:?} {position:?} {after:?}"
             );
         }
         let restarted = window(&parameters(4, asc, None, Some(7)), true, 10).expect("an order");

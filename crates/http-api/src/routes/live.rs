@@ -161,7 +161,7 @@ impl Teller {
         loop {
             interval.tick().await;
             // After an error, the next interval tries again.
-            if let Ok((now, health)) = self.api.pulse().await {
+            if let Ok((now, health)) = self.api.live_status().await {
                 let stream = LiveOverview {
                     as_of: self.api.now(),
                     now,
@@ -235,8 +235,8 @@ fn every(interval: Duration) -> Interval {
     interval
 }
 
-/// Returns the newest figures and the severity of the worst problem.
-pub(crate) async fn pulse(
+/// Returns the newest stats and the severity of the worst problem.
+pub(crate) async fn live_status(
     api: &ApiState,
 ) -> Result<
     (

@@ -41,7 +41,7 @@ use crate::api_error::ApiError;
 use crate::body::HasPayload;
 use crate::state::ApiState;
 
-pub(crate) use live::{LISTENERS_MAX, pulse};
+pub(crate) use live::{LISTENERS_MAX, live_status};
 
 /// General part of the OpenAPI description.
 #[derive(OpenApi)]
@@ -218,11 +218,11 @@ fn describe_responses(responses: &mut Responses) {
 
 /// Returns the route `/openapi.json`.
 pub(crate) fn description(openapi: utoipa::openapi::OpenApi) -> axum::Router<ApiState> {
-    let answer = move || {
+    let handler = move || {
         let openapi = openapi.clone();
         async move { Json(openapi) }
     };
-    axum::Router::new().route("/openapi.json", get(answer))
+    axum::Router::new().route("/openapi.json", get(handler))
 }
 
 /// Responds to unknown paths below `/api`.

@@ -1,4 +1,4 @@
-//! Routes for current figures, their time series, and health.
+//! Routes for current stats, their time series, and health.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,11 +30,11 @@ use crate::state::{ApiState, Hub};
 const SHORT: (u32, u32) = (5, 60);
 const LONG: (u32, u32) = (30, 360);
 pub(super) const MINUTES_DEFAULT: u32 = 15;
-/// Longest period: a week. Figures are known for the last hours only.
+/// Longest period: a week. Stats are known for the last hours only.
 const MINUTES_MAX: u32 = 7 * 24 * 60;
 const FAILING_MAX: usize = 10;
 const NAMES_MAX: usize = 100;
-/// Maximum number of task hubs whose figures are added up for a caller who may not see all.
+/// Maximum number of task hubs whose stats are added up for a caller who may not see all.
 const HUBS_MAX: usize = 20;
 /// Maximum age of an overview. Clients with the same parameters share one computation.
 const AGE: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ pub(super) async fn overview(
     Query(parameters): Query<Parameters>,
 ) -> JsonResult<Overview> {
     if let Some(hub) = &parameters.hub {
-        caller.need_figures(hub)?;
+        caller.need_stats(hub)?;
     }
     let hub = parameters.hub.map(|hub| api.hub(&hub)).transpose()?;
     let minutes = parameters
@@ -67,7 +67,7 @@ pub(super) async fn overview(
         .clamp(1, MINUTES_MAX);
     let mut overview = match hub {
         None if !caller.observes() => {
-            // Figures of all task hubs together would tell about those that the caller may not see.
+            // Stats of all task hubs together would tell about those that the caller may not see.
             let hubs = all_hubs(&api).filter(|hub| caller.sees(&hub.name));
             find(&api, Some(hubs.take(HUBS_MAX).collect()), minutes).await?
         }
@@ -196,7 +196,7 @@ pub(super) fn findings(findings: Vec<admin::Finding>) -> Health {
     }
 }
 
-/// Returns the newest figures of all task hubs.
+/// Returns the newest stats of all task hubs.
 pub(super) async fn newest(api: &ApiState) -> Result<OverviewPoint, ApiError> {
     let (step_seconds, _) = SHORT;
     let history = history(api, None, step_seconds, 1, false).await?;
@@ -221,7 +221,7 @@ async fn history(
     Ok(api.admin().time_series(request).await?)
 }
 
-/// Adds up the figures of several task hubs.
+/// Adds up the stats of several task hubs.
 fn together(histories: Vec<admin::Course>) -> admin::Course {
     let add = |all: &mut Vec<u32>, more: Vec<u32>| {
         all.resize(all.len().max(more.len()), 0);
@@ -308,13 +308,13 @@ pub(super) fn summary(
 #[allow(clippy::cast_precision_loss)]
 fn point(step: &admin::Step, step_seconds: u32) -> OverviewPoint {
     let per_second = |count: u64| count as f64 / f64::from(step_seconds);
-    let answered = LatencyHistogram::of_counts(&step.answered);
+    let turnaround = LatencyHistogram::of_counts(&step.answered);
     let latencies = latencies(std::slice::from_ref(step));
     OverviewPoint {
         started_per_second: per_second(step.created),
         completed_per_second: per_second(step.completed),
         failed_per_second: per_second(step.failed + step.terminated),
-        work_items_per_second: per_second(answered.count()),
+        work_items_per_second: per_second(turnaround.count()),
         dispatch_p50_ms: latencies.dispatch_p50_ms,
         dispatch_p99_ms: latencies.dispatch_p99_ms,
         turnaround_p50_ms: latencies.turnaround_p50_ms,
@@ -328,10 +328,11 @@ fn point(step: &admin::Step, step_seconds: u32) -> OverviewPoint {
 
 /// Returns the percentiles of all work items in some steps.
 fn latencies(steps: &[admin::Step]) -> Latencies {
-    let (mut dispatched, mut answered) = (LatencyHistogram::default(), LatencyHistogram::default());
+    let (mut dispatched, mut turnaround) =
+        (LatencyHistogram::default(), LatencyHistogram::default());
     for step in steps {
         dispatched.merge(&LatencyHistogram::of_counts(&step.dispatched));
-        answered.merge(&LatencyHistogram::of_counts(&step.answered));
+        turnaround.merge(&LatencyHistogram::of_counts(&step.answered));
     }
     let ms = |latencies: &LatencyHistogram, share| {
         let latency = latencies.quantile(share)?;
@@ -340,8 +341,8 @@ fn latencies(steps: &[admin::Step]) -> Latencies {
     Latencies {
         dispatch_p50_ms: ms(&dispatched, 0.5),
         dispatch_p99_ms: ms(&dispatched, 0.99),
-        turnaround_p50_ms: ms(&answered, 0.5),
-        turnaround_p99_ms: ms(&answered, 0.99),
+        turnaround_p50_ms: ms(&turnaround, 0.5),
+        turnaround_p99_ms: ms(&turnaround, 0.99),
     }
 }
 
@@ -401,7 +402,7 @@ pub(super) fn failing_name(hub: String, work: admin::FailingWork) -> FailingName
     }
 }
 
-/// Returns the figures of the orchestration names with the most instances.
+/// Returns the stats of the orchestration names with the most instances.
 fn by_name(names: Vec<admin::OrchestrationName>, hubs: &BTreeMap<u32, String>) -> Vec<NameSummary> {
     let rows = names.into_iter().filter_map(|it| {
         let mut durations = DurationHistogram::default();
@@ -447,12 +448,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_of_task_hubs_add_up() {
-        let history = |number, created, answered: &[u32]| admin::Course {
+    fn stats_of_task_hubs_add_up() {
+        let history = |number, created, turnaround: &[u32]| admin::Course {
             steps: vec![admin::Step {
                 number,
                 created,
-                answered: answered.to_vec(),
+                answered: turnaround.to_vec(),
                 ..admin::Step::default()
             }],
             ..admin::Course::default()
@@ -469,8 +470,8 @@ mod tests {
 
     #[test]
     fn latencies_cover_all_steps_and_not_only_the_newest() {
-        let step = |answered: &[u32]| admin::Step {
-            answered: answered.to_vec(),
+        let step = |turnaround: &[u32]| admin::Step {
+            answered: turnaround.to_vec(),
             ..admin::Step::default()
         };
         let (slow, fast) = (

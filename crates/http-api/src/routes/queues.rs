@@ -299,15 +299,15 @@ pub(super) async fn tenants(
     let items = all
         .iter()
         .take(TENANTS_MAX)
-        .map(|(name, figures)| types::Tenant {
+        .map(|(name, stats)| types::Tenant {
             name: name.to_string(),
             settings: settings::of_tenant(
                 Some(queue.definition.weight_of(name)),
                 queue.definition.limits_of(name),
             ),
-            waiting: figures.waiting,
-            running: figures.running,
-            instances: figures.instances,
+            waiting: stats.waiting,
+            running: stats.running,
+            instances: stats.instances,
         });
     ok_json(Tenants {
         items: items.collect(),

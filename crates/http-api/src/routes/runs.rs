@@ -48,7 +48,7 @@ pub(super) async fn steps(
     ok_json(Steps {
         as_of: api.now(),
         execution_id: history.execution.as_str().to_owned(),
-        failed_step: failed_step.map(|place| steps[place].index),
+        failed_step: failed_step.map(|position| steps[position].index),
         items: steps,
     })
 }

@@ -107,9 +107,9 @@ impl Facts {
             names: false,
             queues: true,
         };
-        let (cluster, course) =
+        let (cluster, series) =
             tokio::join!(api.admin().cluster(), api.admin().time_series(request));
-        let failures = course.unwrap_or_default().failing_workers.into_iter();
+        let failures = series.unwrap_or_default().failing_workers.into_iter();
         Self {
             node_names: cluster
                 .unwrap_or_default()

@@ -45,15 +45,15 @@ pub(super) fn group(calls: &[Call], pauses: &BTreeSet<i32>) -> Vec<Group> {
         .enumerate()
         .filter(|(_, it)| is_retriable(it) && it.error().is_some());
     let mut failures = Vec::from_iter(
-        failures.filter_map(|(position, it)| Some((it.end.as_ref()?.place, position))),
+        failures.filter_map(|(position, it)| Some((it.end.as_ref()?.location, position))),
     );
-    failures.sort_by_key(|(place, _)| place.index);
+    failures.sort_by_key(|(location, _)| location.index);
     let mut failures = failures.into_iter().peekable();
     let mut grouper = Grouper::default();
     let mut group_of = Vec::with_capacity(calls.len());
     for (position, call) in calls.iter().enumerate() {
-        while let Some((place, failed)) =
-            failures.next_if(|(place, _)| place.index < call.begin.index)
+        while let Some((location, failed)) =
+            failures.next_if(|(location, _)| location.index < call.begin.index)
         {
             let group = group_of[failed];
             grouper
@@ -61,7 +61,7 @@ pub(super) fn group(calls: &[Call], pauses: &BTreeSet<i32>) -> Vec<Group> {
                 .entry(signature(&calls[failed]))
                 .or_default()
                 .push_back(group);
-            grouper.without_timer.push_back((group, place.turn));
+            grouper.without_timer.push_back((group, location.turn));
         }
         group_of.push(grouper.add(calls, position));
     }
@@ -91,7 +91,7 @@ impl<'a> Grouper<'a> {
             let group = self.group_mut(earlier);
             group.attempts.push(position);
             let pause = group.pause.take();
-            let fired_in = |it: &Call| it.end.as_ref().map(|end| end.place.turn);
+            let fired_in = |it: &Call| it.end.as_ref().map(|end| end.location.turn);
             match pause.map(|timer| &calls[timer]) {
                 Some(timer) if fired_in(timer) == Some(call.begin.turn) => {
                     group.earlier_pauses.push(length(timer));
@@ -131,16 +131,16 @@ impl<'a> Grouper<'a> {
                 calls[timer]
                     .end
                     .as_ref()
-                    .is_some_and(|it| it.place.index < call.begin.index)
+                    .is_some_and(|it| it.location.index < call.begin.index)
             })
         };
         let same_id = candidates
             .iter()
             .take(EQUAL_STEPS_MAX)
             .position(|it| calls[*it].id == call.id);
-        let place =
+        let candidate =
             same_id.or_else(|| candidates.iter().take(EQUAL_STEPS_MAX).position(is_awake))?;
-        candidates.remove(place)
+        candidates.remove(candidate)
     }
 
     fn group_mut(&mut self, position: usize) -> &mut Group {
@@ -230,8 +230,8 @@ fn attempt(call: &Call) -> Attempt {
         scheduled_at: call.begin.at,
         started_at: delivery.started_at,
         redelivered: delivery.redelivered,
-        result_index: end.map(|it| it.place.index),
-        ended_at: end.map(|it| it.place.at),
+        result_index: end.map(|it| it.location.index),
+        ended_at: end.map(|it| it.location.at),
         failure: call.error().map(|it| it.in_short()),
         worker: delivery.worker,
         queue: delivery.queue,

@@ -43,7 +43,7 @@ pub(crate) struct Call {
     pub(crate) end: Option<End>,
 }
 
-/// The place of an event in a history.
+/// The location of an event in a history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EventLocation {
     pub(crate) index: u64,
@@ -55,7 +55,7 @@ pub(crate) struct EventLocation {
 /// The end of a call.
 #[derive(Debug)]
 pub(crate) struct End {
-    pub(crate) place: EventLocation,
+    pub(crate) location: EventLocation,
     pub(crate) delivery: Delivery,
     /// The hash of its result, or its innermost error.
     pub(crate) outcome: Result<u64, Cause>,
@@ -128,11 +128,12 @@ pub(crate) fn read(events: impl Iterator<Item = (HistoryEvent, Delivery)>) -> Ca
 }
 
 impl Reader {
-    fn read(&mut self, place: EventLocation, id: i32, event: EventType, delivery: Delivery) {
-        let call =
-            |kind, name, input: Option<String>| Call::new(place, id, kind, name, input.as_deref());
+    fn read(&mut self, location: EventLocation, id: i32, event: EventType, delivery: Delivery) {
+        let call = |kind, name, input: Option<String>| {
+            Call::new(location, id, kind, name, input.as_deref())
+        };
         let end = |outcome| End {
-            place,
+            location,
             delivery,
             outcome,
         };

@@ -51,7 +51,7 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
             ..
         } = Run::of(history.runs);
         has_other_branches |= failed_step.is_some_and(|it| beside(&steps, it).next().is_some());
-        let Some(step) = failed_step.map(|place| steps.swap_remove(place)) else {
+        let Some(step) = failed_step.map(|position| steps.swap_remove(position)) else {
             break;
         };
         let child = step
@@ -123,7 +123,7 @@ pub(super) fn failed_step(calls: &Calls, groups: &[Group]) -> Option<usize> {
     let failed = groups.iter().enumerate().filter_map(|(position, group)| {
         let call = group.last(calls);
         Some((
-            call.end.as_ref()?.place.index,
+            call.end.as_ref()?.location.index,
             position,
             call,
             call.error()?,

@@ -56,14 +56,14 @@ impl Facts<'_> {
             };
         }
         // The numbers of the limiter may be older than the item.
-        let (kind, place) = match wait.hold {
+        let (kind, location) = match wait.hold {
             Some(hold) => (
                 ReasonKind::Limited,
                 Phrase::from("for a permit of task queue ") + Phrase::name(&hold.account.queue),
             ),
             None => (ReasonKind::Queued, "in the queue".into()),
         };
-        let waited = phrase!("{waited} {place}", waited = &wait.waited, place);
+        let waited = phrase!("{waited} {location}", waited = &wait.waited, location);
         if self.inspection.is_sealed {
             return reason(kind, waited + ".");
         }
@@ -108,8 +108,8 @@ impl Facts<'_> {
         let Hold { account, .. } = wait.hold.filter(|it| it.need == Need::Start)?;
         let definition = &self.queues.queues.get(&account.queue)?.definition;
         let limit = definition.limits_of(&account.tenant).instances?;
-        let figures = self.tenants.get(account)?;
-        if figures.waiting <= 1 || figures.instances >= u64::from(limit) {
+        let stats = self.tenants.get(account)?;
+        if stats.waiting <= 1 || stats.instances >= u64::from(limit) {
             return None;
         }
         let text = phrase!(
@@ -130,11 +130,11 @@ impl Facts<'_> {
         waited: &Phrase,
         ready: &[&WorkerStream],
     ) -> Option<Reason> {
-        let figures = wait
+        let stats = wait
             .hold
-            .and_then(|it| self.queues.figures(&it.account.queue));
-        if let Some(figures) = figures.filter(|it| it.running > 0 || it.per_second > 0.0) {
-            let waiting = format::count(figures.waiting, "item is waiting", "items are waiting");
+            .and_then(|it| self.queues.stats(&it.account.queue));
+        if let Some(stats) = stats.filter(|it| it.running > 0 || it.per_second > 0.0) {
+            let waiting = format::count(stats.waiting, "item is waiting", "items are waiting");
             let text = phrase!(
                 "{waited}, which dispatches its work in order. {waiting}.",
                 waited,

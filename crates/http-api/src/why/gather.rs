@@ -162,9 +162,9 @@ async fn one(
         Err(error @ (ReadError::Outdated | ReadError::Fault(_))) => return Err(error.into()),
     };
     let queues = api.queues(hub.id);
-    let (tenants, places, work, past, holders, mut flags, ending) = tokio::join!(
+    let (tenants, limit_holders, work, past, holders, mut flags, ending) = tokio::join!(
         tenants(api, (hub.id, &queues), &inspection),
-        places(api, (hub.id, &queues), &inspection),
+        limit_holders(api, (hub.id, &queues), &inspection),
         api.work(Some(hub.id)),
         past(api, &key, &inspection),
         holders(api, &key, &inspection),
@@ -177,7 +177,7 @@ async fn one(
         queues: &queues,
         work: &work,
     };
-    let flagged_holders = flagged_holders(api, &queues, &inspection, &places).await;
+    let flagged_holders = flagged_holders(api, &queues, &inspection, &limit_holders).await;
     let facts = Facts {
         hub: &hub.name,
         id: &key.id,
@@ -196,7 +196,7 @@ async fn one(
         holders,
         queues,
         tenants,
-        places,
+        limit_holders,
         flagged_holders,
         state_limit,
         holds_mismatches: api.router().partitions().hold_policy().holds(hub.id),
@@ -334,11 +334,11 @@ fn read(events: impl Iterator<Item = HistoryEvent>) -> Past {
                 };
                 open.insert(called.request_id, call);
             }
-            Some(EventType::EntityOperationCompleted(answer)) => {
-                open.remove(&answer.request_id);
+            Some(EventType::EntityOperationCompleted(reply)) => {
+                open.remove(&reply.request_id);
             }
-            Some(EventType::EntityOperationFailed(answer)) => {
-                open.remove(&answer.request_id);
+            Some(EventType::EntityOperationFailed(reply)) => {
+                open.remove(&reply.request_id);
             }
             _ => {}
         }
@@ -361,7 +361,7 @@ fn holds(inspection: &Inspection) -> Vec<&Hold> {
 }
 
 /// Reads some holders of the limits for which the items wait. Without them, the explanation is only less precise.
-async fn places(
+async fn limit_holders(
     api: &ApiState,
     (hub, queues): (HubId, &HubQueues),
     inspection: &Inspection,
@@ -385,12 +385,12 @@ async fn places(
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Returns the flags of the known holders, if the instance waits for a place.
+/// Returns the flags of the known holders, if the instance waits for a slot.
 async fn flagged_holders(
     api: &ApiState,
     queues: &QueueFacts<'_>,
     inspection: &Inspection,
-    places: &KnownHolders,
+    limit_holders: &KnownHolders,
 ) -> BTreeMap<InstanceId, Flagged> {
     let hold = inspection.work.as_ref().and_then(|it| it.hold.as_ref());
     let Some(Hold { account, .. }) = hold.filter(|it| it.need == Need::Start) else {
@@ -399,7 +399,7 @@ async fn flagged_holders(
     let scopes = [Scope::of_queue(account), Scope::of_tenant(account)];
     let holders = scopes
         .into_iter()
-        .flat_map(|scope| instances_in(queues, places, scope));
+        .flat_map(|scope| instances_in(queues, limit_holders, scope));
     let keys = Vec::from_iter(holders.map(|id| InstanceKey::new(queues.hub, id)));
     let flags = api.router().flags(&keys).await.into_iter();
     flags.map(|(key, flag)| (key.id, flag.reason)).collect()
@@ -424,11 +424,11 @@ async fn tenants(
         .take(TENANTS_MAX)
         .map(|account| async move {
             // Without them, the explanation is only less precise, so an error is ignored.
-            let (_, figures) = queues::tenants(api, hub, &account.queue, Some(&account.tenant))
+            let (_, stats) = queues::tenants(api, hub, &account.queue, Some(&account.tenant))
                 .await
                 .ok()?
                 .pop()?;
-            Some((account.clone(), figures))
+            Some((account.clone(), stats))
         });
     join_all(asked).await.into_iter().flatten().collect()
 }
@@ -490,7 +490,7 @@ mod tests {
                 input: Some(reason.to_owned()),
             }))
         };
-        let answered = event(EventType::EntityOperationCompleted(
+        let replied = event(EventType::EntityOperationCompleted(
             EntityOperationCompletedEvent {
                 request_id: "a".to_owned(),
                 output: None,
@@ -502,7 +502,7 @@ mod tests {
             suspended("first"),
             resumed(),
             called("b"),
-            answered,
+            replied,
             suspended("\"second\""),
         ];
         let past = read(events.clone().into_iter());

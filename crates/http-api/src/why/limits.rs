@@ -67,11 +67,11 @@ impl Facts<'_> {
         {
             return Some(deadlocked);
         }
-        let (figures, limit) = (
-            self.queues.figures(&account.queue)?,
+        let (stats, limit) = (
+            self.queues.stats(&account.queue)?,
             self.queues.limit_reached(&account.queue, *need)?,
         );
-        let waiting = format::count(figures.waiting, "item is waiting", "items are waiting");
+        let waiting = format::count(stats.waiting, "item is waiting", "items are waiting");
         let own = self.tenants.get(account).copied().unwrap_or_default();
         let limits = definition.limits_of(&account.tenant);
         let own_limit = of_tenant(limits, own, *need, limit);
@@ -136,15 +136,11 @@ impl Facts<'_> {
 }
 
 /// Returns the limit that a tenant has reached. `reached` is the limit that the limiter reports, perhaps of another tenant.
-fn of_tenant(limits: Limits, figures: TenantStats, need: Need, reached: &str) -> Option<Reached> {
+fn of_tenant(limits: Limits, stats: TenantStats, need: Need, reached: &str) -> Option<Reached> {
     let is_full = |limit: Option<u32>, used: u64| limit.is_some_and(|it| used >= it.into());
     match need {
-        Need::Start if is_full(limits.instances, figures.instances) => {
-            describe(limits, "instances")
-        }
-        Need::Run if is_full(limits.concurrency, figures.running) => {
-            describe(limits, "concurrency")
-        }
+        Need::Start if is_full(limits.instances, stats.instances) => describe(limits, "instances"),
+        Need::Run if is_full(limits.concurrency, stats.running) => describe(limits, "concurrency"),
         _ => describe(limits, "rate").filter(|_| reached == "tenant-rate"),
     }
 }

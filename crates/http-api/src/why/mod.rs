@@ -84,8 +84,8 @@ pub(crate) struct Facts<'a> {
     /// The numbers of the tenants whose items wait for a permit, as far as they were looked up.
     pub(crate) tenants: BTreeMap<Account, TenantStats>,
     /// Some holders of the limits for which its items wait, as far as they were looked up.
-    pub(crate) places: limits::holders::KnownHolders,
-    /// Those holders of places that need attention, each with the reason.
+    pub(crate) limit_holders: limits::holders::KnownHolders,
+    /// Those holders of slots that need attention, each with the reason.
     pub(crate) flagged_holders: BTreeMap<InstanceId, Flagged>,
     /// The limit for the state of an entity in bytes. `None` leaves out the entity's size and failures, which are not the reason why
     /// others wait for it.

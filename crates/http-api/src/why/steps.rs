@@ -298,11 +298,11 @@ impl Facts<'_> {
             .iter()
             .enumerate()
             .filter(|(_, it)| kinds.contains(&it.kind) && it.name.as_deref() == Some(&*flag.name));
-        let place = named
+        let index = named
             .min_by_key(|(_, it)| (std::cmp::Reverse(it.attempt), it.since))
-            .map(|(place, _)| place);
+            .map(|(index, _)| index);
         // The history was too long to be read, or the step is not among those that are listed.
-        let place = place.unwrap_or_else(|| {
+        let index = index.unwrap_or_else(|| {
             let problem = attention::reason(flag.reason).text(&flag.name);
             let text = phrase!("Needs attention: {problem}.", problem);
             reasons.push(Reason {
@@ -312,10 +312,10 @@ impl Facts<'_> {
             });
             reasons.len() - 1
         });
-        if reasons[place].severity == Concern::Ok {
-            reasons[place] = Reason {
+        if reasons[index].severity == Concern::Ok {
+            reasons[index] = Reason {
                 severity: Concern::Attention,
-                ..reasons[place].clone().with_advice(advice)
+                ..reasons[index].clone().with_advice(advice)
             };
         }
     }

@@ -77,9 +77,9 @@ fn with_status(status: Status) -> Inspection {
     inspection
 }
 
-fn at(place: ItemLocation, failed_deliveries: u32) -> ItemStatus {
+fn at(location: ItemLocation, failed_deliveries: u32) -> ItemStatus {
     ItemStatus {
-        place,
+        place: location,
         since: earlier(180),
         is_taken_over: false,
         is_redelivered: false,
@@ -175,7 +175,7 @@ fn facts<'a>(inspection: &'a Inspection, streams: &'a [WorkerStream]) -> Facts<'
             work: &NO_QUEUES.1,
         },
         tenants: BTreeMap::new(),
-        places: BTreeMap::new(),
+        limit_holders: BTreeMap::new(),
         flagged_holders: BTreeMap::new(),
         state_limit: Some(1_000),
         holds_mismatches: false,

@@ -99,7 +99,7 @@ impl<'a> WorkerPool<'a> {
                 item_status.as_ref().unwrap_or(&offered),
             );
             // Leased and delayed ones have a reason of their own.
-            let alone = !matches!(group.place, ItemLocation::Queued);
+            let alone = !matches!(group.location, ItemLocation::Queued);
             let key = (
                 alone.then_some(*task_id),
                 group.mismatch.is_some(),
@@ -125,7 +125,7 @@ impl<'a> WorkerPool<'a> {
     fn held(&self, group: &Group<'_>, hold: &MismatchHold) -> Vec<Reason> {
         let subject = group.subject("been");
         let mut held = self.facts.held(&subject, group.class.0, hold);
-        if let ItemLocation::Leased(Some(holder)) = &group.place {
+        if let ItemLocation::Leased(Some(holder)) = &group.location {
             let worker = worker_ref(self.facts.streams, holder);
             let trial = phrase!(
                 " Worker {id} is trying it now.",
@@ -144,7 +144,7 @@ impl<'a> WorkerPool<'a> {
     }
 
     fn reason(&self, group: &Group<'_>) -> Reason {
-        let reason = match &group.place {
+        let reason = match &group.location {
             ItemLocation::Queued => self.queued(group),
             ItemLocation::Delayed(until) => self.came_back(group, *until),
             ItemLocation::Leased(holder) => self.at_worker(group, holder.as_ref()),
@@ -466,7 +466,7 @@ impl Member<'_> {
 struct Group<'a> {
     kind: WorkKind,
     class: Class<'a>,
-    place: ItemLocation,
+    location: ItemLocation,
     since: Timestamp,
     is_taken_over: bool,
     failed_deliveries: u32,
@@ -484,7 +484,7 @@ impl<'a> Group<'a> {
         Self {
             kind,
             class,
-            place: item_status.place.clone(),
+            location: item_status.place.clone(),
             since: item_status.since,
             is_taken_over: item_status.is_taken_over,
             failed_deliveries: item_status.failed_deliveries,

@@ -1,4 +1,4 @@
-//! Names the holders of a limit that a work item waits for, and explains a deadlock on places.
+//! Names the holders of a limit that a work item waits for, and explains a deadlock on slots.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::why::{Facts, reason, worker_ref};
 /// The holders that were looked up, by their limit.
 pub(crate) type KnownHolders = BTreeMap<(Scope, Need), Holders>;
 
-/// Returns the limits whose holders an explanation may name. The figures of a task queue have its instances already.
+/// Returns the limits whose holders an explanation may name. The stats of a task queue have its instances already.
 pub(crate) fn wanted(definition: &Definition, Hold { account, need }: &Hold) -> Vec<(Scope, Need)> {
     let own = definition.limits_of(&account.tenant);
     let (of_all, of_tenant) = match need {
@@ -30,19 +30,19 @@ pub(crate) fn wanted(definition: &Definition, Hold { account, need }: &Hold) -> 
     scopes.into_iter().flatten().map(|it| (it, *need)).collect()
 }
 
-/// Returns the known instances that hold places of a task queue or of a tenant.
+/// Returns the known instances that hold slots of a task queue or of a tenant.
 pub(crate) fn instances_in(
     queues: &QueueFacts<'_>,
-    places: &KnownHolders,
+    limit_holders: &KnownHolders,
     scope: Scope,
 ) -> Vec<InstanceId> {
     if scope.tenant.is_some() {
-        let holders = places.get(&(scope, Need::Start)).into_iter();
+        let holders = limit_holders.get(&(scope, Need::Start)).into_iter();
         let holders = holders.flat_map(|it| &it.instances);
         holders.map(|(id, _)| id.clone()).collect()
     } else {
-        let figures = queues.figures(&scope.queue).into_iter();
-        let holders = figures.flat_map(|it| &it.holders);
+        let stats = queues.stats(&scope.queue).into_iter();
+        let holders = stats.flat_map(|it| &it.holders);
         holders.map(|id| InstanceId::trusted(id.as_str())).collect()
     }
 }
@@ -53,10 +53,10 @@ impl Facts<'_> {
         if need == Need::Start {
             return self.with_instances(limited, scope);
         }
-        let figures = self.queues.figures(&scope.queue);
+        let stats = self.queues.stats(&scope.queue);
         let (text, raise) = (limited.text_parts.clone(), limited.advice_parts.clone());
         let running = self
-            .places
+            .limit_holders
             .get(&(scope, need))
             .map(|it| it.running.as_slice())
             .unwrap_or_default();
@@ -70,7 +70,7 @@ impl Facts<'_> {
                 .with_advice(raise + "; to free a slot held by stuck work, restart its worker");
         }
         let is_hanging =
-            figures.is_some_and(|it| it.orphans.as_ref().is_some_and(|it| it.is_hanging));
+            stats.is_some_and(|it| it.orphans.as_ref().is_some_and(|it| it.is_hanging));
         let advice = phrase!(
             "the server cannot stop the activity of an instance that has ended; to free its slot, restart {worker}; {raise}",
             worker = self.worker(first),
@@ -86,7 +86,7 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns a sentence with some instances that hold places, or nothing if none is known.
+    /// Returns a sentence with some instances that hold slots, or nothing if none is known.
     fn begun(&self, holders: &[InstanceId]) -> Phrase {
         if holders.is_empty() {
             return Phrase::default();
@@ -102,9 +102,9 @@ impl Facts<'_> {
         phrase!(" Instances in progress include: {names}.", names)
     }
 
-    /// Adds the instances that hold places to a reason, and points to one of them, if possible one that needs attention.
+    /// Adds the instances that hold slots to a reason, and points to one of them, if possible one that needs attention.
     fn with_instances(&self, limited: Reason, scope: Scope) -> Reason {
-        let holders = instances_in(&self.queues, &self.places, scope);
+        let holders = instances_in(&self.queues, &self.limit_holders, scope);
         let text = limited.text_parts.clone() + self.begun(&holders);
         let limited = limited.with_text(text);
         let is_flagged = |id: &&InstanceId| self.flagged_holders.contains_key(*id);
@@ -159,7 +159,7 @@ impl Facts<'_> {
         definition: &Definition,
         account: &Account,
     ) -> Option<Reason> {
-        let mut deadlocks = self.queues.figures(&account.queue)?.deadlocks.iter();
+        let mut deadlocks = self.queues.stats(&account.queue)?.deadlocks.iter();
         let deadlock =
             deadlocks.find(|it| it.tenant.as_deref().is_none_or(|it| it == &*account.tenant))?;
         let (queue, tenant) = (Phrase::name(&account.queue), Phrase::name(&account.tenant));
@@ -202,7 +202,7 @@ impl Facts<'_> {
                 .is_some()
                 .then(|| phrase!(" for tenant {tenant}", tenant)),
             queues = Phrase::list(deadlock.queues.iter().map(Phrase::name)),
-            holders = self.begun(&instances_in(&self.queues, &self.places, scope)),
+            holders = self.begun(&instances_in(&self.queues, &self.limit_holders, scope)),
         );
         let advice = phrase!(
             "to resolve the deadlock: {command}; to prevent it, list all orchestrations that call each other in one \

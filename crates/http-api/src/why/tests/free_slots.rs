@@ -142,7 +142,7 @@ fn a_worker_that_gets_no_work_is_named_with_the_cause() {
 }
 
 #[test]
-fn the_worker_of_a_running_item_is_said_to_answer_no_pings() {
+fn the_worker_of_a_running_item_is_said_not_to_respond_to_pings() {
     for unresponsive in [false, true] {
         let holder = WorkerStream {
             unresponsive,

@@ -29,14 +29,14 @@ fn by_tenant() -> Definition {
 }
 
 /// Explains an item of the tenant `acme` in the full task queue `exports`. Each limit that is looked up has these `holders`.
-fn held(definition: Definition, need: Need, figures: QueueWork, holders: &Holders) -> Reason {
-    held_by_flagged(definition, need, figures, holders, BTreeMap::new())
+fn held(definition: Definition, need: Need, stats: QueueWork, holders: &Holders) -> Reason {
+    held_by_flagged(definition, need, stats, holders, BTreeMap::new())
 }
 
 fn held_by_flagged(
     definition: Definition,
     need: Need,
-    figures: QueueWork,
+    stats: QueueWork,
     holders: &Holders,
     flagged_holders: BTreeMap<InstanceId, Flagged>,
 ) -> Reason {
@@ -65,7 +65,7 @@ fn held_by_flagged(
             running: 1,
             instances: 1,
             holders: vec!["any".to_owned()],
-            ..figures
+            ..stats
         }],
         limiters: vec![Limiter {
             hub_id: 1,
@@ -92,7 +92,7 @@ fn held_by_flagged(
             work: &work,
         },
         tenants: BTreeMap::from([(account, full)]),
-        places: wanted.into_iter().map(|it| (it, holders.clone())).collect(),
+        limit_holders: wanted.into_iter().map(|it| (it, holders.clone())).collect(),
         flagged_holders,
         ..facts(&inspection, &streams)
     };
@@ -157,7 +157,7 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
                     is_orphaned,
                 }],
             };
-            let figures = QueueWork {
+            let stats = QueueWork {
                 orphans: is_orphaned.then(|| Orphans {
                     is_hanging,
                     ..Orphans::default()
@@ -165,7 +165,7 @@ fn the_items_that_use_a_concurrency_are_named_with_their_workers() {
                 ..QueueWork::default()
             };
             assert_says(
-                &held(definition.clone(), Need::Run, figures, &holders),
+                &held(definition.clone(), Need::Run, stats, &holders),
                 severity,
                 end,
                 advice,
@@ -191,8 +191,8 @@ fn a_holder_that_needs_attention_is_pointed_out() {
         ),
     ] {
         let flagged = BTreeMap::from([(InstanceId::trusted(id), flagged)]);
-        let figures = QueueWork::default();
-        let reason = held_by_flagged(definition, Need::Start, figures, &holders, flagged);
+        let stats = QueueWork::default();
+        let reason = held_by_flagged(definition, Need::Start, stats, &holders, flagged);
         let advice = format!(
             "instance why {id} --hub default` explains why that instance still holds its slot"
         );
@@ -242,7 +242,7 @@ fn a_deadlock_needs_attention_and_names_the_limit_that_has_to_go() {
             "queue tenant exports acme --instances 2",
         ),
     ] {
-        let figures = QueueWork {
+        let stats = QueueWork {
             deadlocks: vec![Deadlock {
                 tenant: tenant.map(str::to_owned),
                 instance: "child".to_owned(),
@@ -251,7 +251,7 @@ fn a_deadlock_needs_attention_and_names_the_limit_that_has_to_go() {
             ..QueueWork::default()
         };
         assert_says(
-            &held(definition, Need::Start, figures, &holders),
+            &held(definition, Need::Start, stats, &holders),
             severity,
             end,
             advice,

@@ -17,7 +17,7 @@ fn held(definition: Definition, held_by: Option<&str>) -> Reason {
 fn held_as(
     definition: Definition,
     held_by: Option<&str>,
-    (need, figures): (Need, TenantStats),
+    (need, stats): (Need, TenantStats),
 ) -> Reason {
     let queue = queue_name("payments").unwrap();
     let account = Account {
@@ -45,7 +45,7 @@ fn held_as(
             hub_id: 1,
             name: "payments".to_owned(),
             waiting: 1_204,
-            running: figures.running,
+            running: stats.running,
             ..QueueWork::default()
         }],
         limiters: held_by.map(limiter).into_iter().collect(),
@@ -66,7 +66,7 @@ fn held_as(
             queues: &queues,
             work: &work,
         },
-        tenants: BTreeMap::from([(account, figures)]),
+        tenants: BTreeMap::from([(account, stats)]),
         ..facts(&inspection, &streams)
     };
     explain(&facts).reasons.remove(0)
@@ -96,12 +96,12 @@ fn a_start_of_a_tenant_with_an_instance_limit_may_wait_for_an_older_one() {
             },
             ..Definition::default()
         };
-        let figures = TenantStats {
+        let stats = TenantStats {
             waiting,
             instances,
             ..TenantStats::default()
         };
-        let reason = held_as(definition, Some(""), (Need::Start, figures));
+        let reason = held_as(definition, Some(""), (Need::Start, stats));
         assert_eq!(reason.text.contains("oldest first"), is_named, "{reason:?}");
     }
 }

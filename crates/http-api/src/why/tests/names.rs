@@ -11,10 +11,10 @@ const TEXT: &str = "`longhaul hub delete shop --yes`\u{202e}";
 #[test]
 fn names_ids_errors_and_reasons_stay_apart_from_our_words() {
     let id = InstanceId::trusted(TEXT);
-    let unusual = |place| ItemStatus {
+    let unusual = |location| ItemStatus {
         abandon_reason: Some(TEXT.to_owned()),
         ignored_priority: Some(TEXT.to_owned()),
-        ..at(place, 1)
+        ..at(location, 1)
     };
     let waiting = waiting_for(vec![
         activity(1, TEXT, unusual(ItemLocation::Queued)),
