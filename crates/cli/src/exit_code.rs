@@ -40,7 +40,7 @@ pub(crate) fn connection_advice(reason: &str) -> &'static str {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {
     Failed,
-    /// No node answers, or no majority of them does.
+    /// No node responds, or no majority of them does.
     Unreachable,
     /// The command line or its input is invalid.
     Mistyped,

@@ -89,12 +89,12 @@ mod tests {
 
     use super::*;
 
-    /// Starts an HTTP server whose `/readyz` returns `answer`, and returns its URL.
-    async fn serve(answer: (u16, &'static str)) -> String {
+    /// Starts an HTTP server whose `/readyz` returns `response`, and returns its URL.
+    async fn serve(response: (u16, &'static str)) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
-        let status = StatusCode::from_u16(answer.0).expect("valid");
-        let routes = Router::new().route(READY, get(async move || (status, answer.1)));
+        let status = StatusCode::from_u16(response.0).expect("valid");
+        let routes = Router::new().route(READY, get(async move || (status, response.1)));
         tokio::spawn(async move { axum::serve(listener, routes).await });
         format!("http://{address}")
     }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_does_not_answer_is_not_ready() {
+    async fn a_node_that_does_not_respond_is_not_ready() {
         // Connections to this socket are never accepted.
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}", silent.local_addr().expect("bound"));

@@ -33,7 +33,7 @@ use crate::certificates::{
 use crate::generated_credentials::random_key;
 
 /// The directory for the files of a node on its machine.
-const PLACE: &str = "/etc/longhaul";
+const CONFIG_DIR: &str = "/etc/longhaul";
 const DATA_DIR: &str = "/var/lib/longhaul";
 
 const CONFIG: &str = "longhaul.toml";
@@ -81,9 +81,14 @@ fn write(args: &InitArgs) -> anyhow::Result<()> {
     let draft = tempfile::tempdir_in(above)
         .with_context(|| format!("cannot write in {}", above.display()))?;
     for node in &args.nodes {
-        let place = draft.path().join(&node.name);
-        write_node(&place, &config_of(node, args), authority.as_ref(), &shared)
-            .with_context(|| format!("cannot write the files of {}", node.name))?;
+        let node_dir = draft.path().join(&node.name);
+        write_node(
+            &node_dir,
+            &config_of(node, args),
+            authority.as_ref(),
+            &shared,
+        )
+        .with_context(|| format!("cannot write the files of {}", node.name))?;
     }
     fs::rename(draft.keep(), &dir).with_context(|| format!("cannot make {}", dir.display()))
 }
@@ -112,31 +117,31 @@ fn shared_files(args: &InitArgs) -> anyhow::Result<Vec<(&'static str, String)>> 
 }
 
 fn write_node(
-    place: &Path,
+    node_dir: &Path,
     config: &Config,
     authority: Option<&Authority>,
     shared: &[(&str, String)],
 ) -> anyhow::Result<()> {
     Loaded::of(config.clone()).validate()?;
-    fs::create_dir(place)?;
+    fs::create_dir(node_dir)?;
     let intro = format!(
         "# All settings: {MANUAL_URL}reference/configuration.md, or `longhaul config show`.\n"
     );
     fs::write(
-        place.join(CONFIG),
+        node_dir.join(CONFIG),
         format!("{intro}{}", changes(config, &SHOWN)),
     )?;
     if let Some(authority) = authority {
         let key = KeyPair::generate()?;
-        fs::write(place.join(AUTHORITIES), authority.pem())?;
+        fs::write(node_dir.join(AUTHORITIES), authority.pem())?;
         let certificate = of_node(&config.node_name(), &[])?.signed_by(&key, authority)?;
-        fs::write(place.join(CERTIFICATE), certificate.pem())?;
-        write_key(&place.join(KEY), &key)?;
+        fs::write(node_dir.join(CERTIFICATE), certificate.pem())?;
+        write_key(&node_dir.join(KEY), &key)?;
     }
     for (name, text) in shared {
         match name.ends_with(".key") {
-            true => write_secret(&place.join(name), text)?,
-            false => fs::write(place.join(name), text)?,
+            true => write_secret(&node_dir.join(name), text)?,
+            false => fs::write(node_dir.join(name), text)?,
         }
     }
     Ok(())
@@ -162,11 +167,11 @@ fn config_of(node: &Peer, args: &InitArgs) -> Config {
     config.cluster.peers.clone_from(&args.nodes);
     config.cluster.initial_partitions = args.partitions.unwrap_or(partitions_for(args.nodes.len()));
     config.cluster.plaintext = args.plain_text;
-    let place = match std::path::absolute(args.dir.join(&node.name)) {
-        Ok(place) if args.in_place => place,
-        _ => PLACE.into(),
+    let node_dir = match std::path::absolute(args.dir.join(&node.name)) {
+        Ok(node_dir) if args.in_place => node_dir,
+        _ => CONFIG_DIR.into(),
     };
-    let file = |name: &str| place.join(name);
+    let file = |name: &str| node_dir.join(name);
     config.auth.anonymous = args.anonymous;
     config.auth.admin_key_file = OptionalFile(args.has_keys().then(|| file(ADMIN_KEY)));
     config.auth.metrics_key_file = OptionalFile(args.has_keys().then(|| file(METRICS_KEY)));
@@ -191,13 +196,13 @@ fn next_steps(args: &InitArgs) -> String {
     let dir = args.dir.display();
     let steps = args.nodes.iter().map(|Peer { name, address }| {
         format!(
-            "on {}: copy {dir}/{name} there as {PLACE}, then `longhaul server --config {PLACE}/{CONFIG}`\n",
+            "on {}: copy {dir}/{name} there as {CONFIG_DIR}, then `longhaul server --config {CONFIG_DIR}/{CONFIG}`\n",
             address.host
         )
     });
     let steps: String = steps.collect();
     let key = match args.has_keys() {
-        true => format!(" --key-file {PLACE}/{ADMIN_KEY}"),
+        true => format!(" --key-file {CONFIG_DIR}/{ADMIN_KEY}"),
         false => String::new(),
     };
     let programs = match args.has_keys() {
@@ -208,7 +213,7 @@ fn next_steps(args: &InitArgs) -> String {
     };
     let trust = match args.has_client_tls() {
         true => format!(
-            "applications on other machines connect with https://, and must trust {PLACE}/{CLIENT_AUTHORITY}\n"
+            "applications on other machines connect with https://, and must trust {CONFIG_DIR}/{CLIENT_AUTHORITY}\n"
         ),
         false => String::new(),
     };
@@ -314,7 +319,7 @@ mod tests {
         write(&args).expect("written");
         let key = args.dir.join("n1").join(KEY);
         let first = fs::read(&key).expect("there");
-        let rejected = write(&args).expect_err("refused").to_string();
+        let rejected = write(&args).expect_err("rejected").to_string();
         assert!(rejected.contains("--dir"), "{rejected}");
         assert_eq!(fs::read(&key).expect("there"), first);
     }
@@ -324,7 +329,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let mut args = args(dir.path(), false);
         args.nodes[1].name = "n1".to_owned();
-        let rejected = write(&args).expect_err("refused");
+        let rejected = write(&args).expect_err("rejected");
         assert!(
             format!("{rejected:#}").contains("must differ"),
             "{rejected:#}"

@@ -113,7 +113,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Partition(command) => return operate::run(operate::Command::Partition(command)),
         Command::Backup(command) => {
             if let operate::BackupCommand::Verify(args) = &command
-                && let Place::Bucket(url) = &args.place
+                && let Place::Bucket(url) = &args.location
             {
                 return restore_command::verify(url, args);
             }

@@ -1,7 +1,7 @@
 //! One server: its start in order, and its end in the reverse order.
 //!
 //! ```text
-//! start   ports bound ─► data directory locked ─► probes answer ─► log and state recovered ─► gRPC served ─► ready
+//! start   ports bound ─► data directory locked ─► probes served ─► log and state recovered ─► gRPC served ─► ready
 //! stop    not ready, GOAWAY ─► no new work items, leaders move ─► workers finish (grace) ─► streams end, no new connections
 //!         ─► last checkpoint ─► log closed
 //! ```

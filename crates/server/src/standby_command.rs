@@ -27,9 +27,15 @@ use crate::{node_file, other_clusters, run};
 pub fn run(command: &StandbyCommand) -> anyhow::Result<ExitCode> {
     match command {
         StandbyCommand::Run(args) => return follow(args),
-        StandbyCommand::Status(place) => show(place, &Control::of(&place.data_dir()?).status()?)?,
-        StandbyCommand::Promote { force, yes, place } => {
-            let control = Control::of(&place.data_dir()?);
+        StandbyCommand::Status(location) => {
+            show(location, &Control::of(&location.data_dir()?).status()?)?
+        }
+        StandbyCommand::Promote {
+            force,
+            yes,
+            location,
+        } => {
+            let control = Control::of(&location.data_dir()?);
             if let Some(warning) = control
                 .status()
                 .ok()
@@ -38,7 +44,7 @@ pub fn run(command: &StandbyCommand) -> anyhow::Result<ExitCode> {
             {
                 other_clusters::agree(&warning, *yes)?;
             }
-            announce(place, &control.promote(*force)?)?;
+            announce(location, &control.promote(*force)?)?;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -104,7 +110,7 @@ fn follow(args: &StandbyRunArgs) -> anyhow::Result<ExitCode> {
     }
 }
 
-fn show(place: &StandbyLocation, status: &Status) -> anyhow::Result<()> {
+fn show(location: &StandbyLocation, status: &Status) -> anyhow::Result<()> {
     let until = status.replayed_until_ms.map(|it| it.to_string());
     let mut said = match (&status.cluster_id, until.as_ref().zip(status.lag_seconds)) {
         (Some(cluster), Some((until, lag))) => {
@@ -133,10 +139,10 @@ fn show(place: &StandbyLocation, status: &Status) -> anyhow::Result<()> {
         "is_sealed": status.is_sealed,
         "error": status.error,
     });
-    Ok(print(place.output, said, result)?)
+    Ok(print(location.output, said, result)?)
 }
 
-fn announce(place: &StandbyLocation, promotion: &Promotion) -> anyhow::Result<()> {
+fn announce(location: &StandbyLocation, promotion: &Promotion) -> anyhow::Result<()> {
     for warning in &promotion.warnings {
         eprintln!("warning: {warning}");
     }
@@ -155,5 +161,5 @@ fn announce(place: &StandbyLocation, promotion: &Promotion) -> anyhow::Result<()
         "is_complete": promotion.is_complete,
         "warnings": promotion.warnings,
     });
-    Ok(print(place.output, said, result)?)
+    Ok(print(location.output, said, result)?)
 }

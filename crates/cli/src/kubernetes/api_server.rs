@@ -60,7 +60,7 @@ pub enum ApiError {
     /// The process does not run in a pod, or the pod has no service account.
     #[error("{0}")]
     NoServiceAccount(String),
-    /// The API server does not answer.
+    /// The API server does not respond.
     #[error("cannot reach the Kubernetes API server at {url}: {reason}")]
     Unreachable {
         /// The address of the API server.

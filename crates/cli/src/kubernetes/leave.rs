@@ -10,7 +10,7 @@ use wire::{NodeState, set_node_state_request as request};
 
 use super::api_server::{ApiServer, ApiServerArgs, Resource};
 use super::container_log::ContainerLog;
-use super::stateful_set::{PodOutlook, StatefulSet, fate, number_of};
+use super::stateful_set::{PodOutlook, StatefulSet, number_of, outlook};
 use crate::exit_code::{Failure, Outcome};
 use crate::operate::Connection;
 use crate::session::Session;
@@ -22,7 +22,7 @@ const SERVICE_DELAY: Duration = Duration::from_secs(4);
 /// How long to wait until pods with higher numbers have begun to leave. They may have failed to.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the node may not answer while its replicas are moved.
+/// How long the node may fail to respond while its replicas are moved.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// The variable with the name of the pod, for pods whose host name is another.
@@ -118,7 +118,7 @@ async fn leave(args: &LeaveArgs, pod: &str, log: &mut Log<'_, '_>) -> End {
         Ok(found) => found,
         Err(error) => return End::Stays(format!("it is not known whether it returns: {error}")),
     };
-    let (why, all_go) = match fate(found.as_ref(), number) {
+    let (why, all_go) = match outlook(found.as_ref(), number) {
         PodOutlook::Returns(why) => return End::Stays(why),
         PodOutlook::ScaledDown(why) => (why, false),
         PodOutlook::Deleted(why) => (why, true),

@@ -6,8 +6,8 @@
 //! | is being deleted, and its claims stay | returns with a new StatefulSet |
 //! | does not exist | is treated like one whose claims stay, because nothing says that they are deleted |
 //! | has zero replicas | returns with its data, because all pods stop |
-//! | no longer has a place for the pod's number | does not return |
-//! | has a place for it | returns: it is restarted, moved or updated |
+//! | no longer includes the pod's number | does not return |
+//! | includes it | returns: it is restarted, moved or updated |
 
 use serde::Deserialize;
 
@@ -65,7 +65,7 @@ pub(super) enum PodOutlook {
 }
 
 impl StatefulSet {
-    /// Returns whether the StatefulSet has no place for the pod with this number. Only for one that is not deleted.
+    /// Returns whether the StatefulSet no longer includes the pod with this number. Only for one that is not deleted.
     pub(super) fn removes(&self, number: u32) -> bool {
         let start = self.spec.ordinals.start;
         let replicas = self.spec.replicas.unwrap_or(1);
@@ -75,7 +75,7 @@ impl StatefulSet {
 
 /// Returns what happens to the pod with this number after it has stopped. `set` is `None` if the StatefulSet does not
 /// exist.
-pub(super) fn fate(set: Option<&StatefulSet>, number: u32) -> PodOutlook {
+pub(super) fn outlook(set: Option<&StatefulSet>, number: u32) -> PodOutlook {
     let Some(set) = set else {
         return PodOutlook::Returns(
             "the StatefulSet is deleted, and its claims may be kept".to_owned(),
@@ -119,9 +119,9 @@ mod tests {
     use super::*;
 
     /// Returns `returns`, `scaled down` or `deleted`.
-    fn fate_in(set: Value, number: u32) -> &'static str {
+    fn outlook_in(set: Value, number: u32) -> &'static str {
         let set: StatefulSet = serde_json::from_value(set).expect("valid");
-        match fate(Some(&set), number) {
+        match outlook(Some(&set), number) {
             PodOutlook::Returns(_) => "returns",
             PodOutlook::ScaledDown(_) => "scaled down",
             PodOutlook::Deleted(_) => "deleted",
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_leaves_if_its_number_has_no_place() {
+    fn a_pod_leaves_if_its_number_is_out_of_range() {
         for (replicas, start, number, expected) in [
             (json!(3), 0, 0, "returns"),
             (json!(3), 0, 2, "returns"),
@@ -147,7 +147,7 @@ mod tests {
             let spec = json!({ "replicas": replicas, "ordinals": { "start": start } });
             let set = json!({ "spec": spec });
             let case = format!("number {number} of {set}");
-            assert_eq!(fate_in(set, number), expected, "{case}");
+            assert_eq!(outlook_in(set, number), expected, "{case}");
         }
     }
 
@@ -168,9 +168,9 @@ mod tests {
                 "spec": { "replicas": 3, "persistentVolumeClaimRetentionPolicy": retention },
             });
             let case = format!("number {number} of {set}");
-            assert_eq!(fate_in(set, number), expected, "{case}");
+            assert_eq!(outlook_in(set, number), expected, "{case}");
         }
-        assert!(matches!(fate(None, 0), PodOutlook::Returns(_)));
+        assert!(matches!(outlook(None, 0), PodOutlook::Returns(_)));
     }
 
     #[test]

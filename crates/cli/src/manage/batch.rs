@@ -364,7 +364,7 @@ async fn for_job<T>(
     }
     let missing = match request(id).await {
         Err(failure) if failure.kind == FailureKind::NotFound => failure,
-        answered => return answered,
+        result => return result,
     };
     let jobs: BatchList = api.get(&api.in_hub(&["batches"]), &[]).await?;
     let ids = jobs.items.iter().map(|job| job.id.as_str());

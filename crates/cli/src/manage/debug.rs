@@ -11,7 +11,7 @@ use crate::exit_code::{Failure, Outcome};
 use crate::session::Session;
 use crate::target::Target;
 
-/// API paths whose responses are in a bundle once, for the cluster and the node that answers.
+/// API paths whose responses are in a bundle once, for the cluster and the node that responds.
 const OF_CLUSTER: [&str; 5] = ["about", "diagnostics", "health", "cluster", "overview"];
 /// API paths whose responses are in a bundle for each task hub.
 const OF_HUB: [&str; 4] = ["orchestrations/counts", "backlog", "workers", "batches"];

@@ -87,7 +87,7 @@ impl Api {
         )
     }
 
-    /// Sends `GET path`, and reads the JSON of the answer.
+    /// Sends `GET path`, and reads the JSON of the response.
     pub async fn get<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -129,11 +129,11 @@ impl Api {
 
     /// Returns the response body of `path` as text.
     pub(crate) async fn text(&self, path: &str) -> Result<String, Failure> {
-        let answer = self.send(Method::GET, path, None).await?;
-        Ok(String::from_utf8_lossy(&answer).into_owned())
+        let response = self.send(Method::GET, path, None).await?;
+        Ok(String::from_utf8_lossy(&response).into_owned())
     }
 
-    /// Sends `POST path` with JSON, and reads the JSON of the answer.
+    /// Sends `POST path` with JSON, and reads the JSON of the response.
     pub async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -142,8 +142,8 @@ impl Api {
         self.call(Method::POST, path, Some(json(body))).await
     }
 
-    /// Sends `POST path` with JSON, for a route that answers with no content.
-    pub(crate) async fn post_without_answer(
+    /// Sends `POST path` with JSON, for a route that responds with no content.
+    pub(crate) async fn post_for_no_content(
         &self,
         path: &str,
         body: &impl Serialize,
@@ -155,12 +155,12 @@ impl Api {
 
     /// Sends `DELETE path` with JSON.
     pub async fn delete(&self, path: &str, body: &impl Serialize) -> Result<(), Failure> {
-        let answer = self.send(Method::DELETE, path, Some(json(body))).await?;
-        drop(answer);
+        let response = self.send(Method::DELETE, path, Some(json(body))).await?;
+        drop(response);
         Ok(())
     }
 
-    /// Sends a change with JSON, and reads the JSON of the answer.
+    /// Sends a change with JSON, and reads the JSON of the response.
     pub(crate) async fn change<T: DeserializeOwned>(
         &self,
         method: Method,
@@ -179,15 +179,15 @@ impl Api {
         path: &str,
         body: &impl Serialize,
     ) -> Result<Result<T, String>, Failure> {
-        let (status, answer) = self.exchange(method, path, Some(json(body))).await?;
+        let (status, response) = self.exchange(method, path, Some(json(body))).await?;
         if status.is_success() {
-            return self.read(path, &answer).map(Ok);
+            return self.read(path, &response).map(Ok);
         }
-        match serde_json::from_slice(&answer) {
+        match serde_json::from_slice(&response) {
             Ok(ErrorBody { error }) if error.field.as_deref() == Some(field) => {
                 Ok(Err(error.message))
             }
-            _ => Err(self.rejected(path, status, &answer)),
+            _ => Err(self.rejected(path, status, &response)),
         }
     }
 
@@ -197,12 +197,12 @@ impl Api {
         path: &str,
         body: Option<Bytes>,
     ) -> Result<T, Failure> {
-        let answer = self.send(method, path, body).await?;
-        self.read(path, &answer)
+        let response = self.send(method, path, body).await?;
+        self.read(path, &response)
     }
 
-    fn read<T: DeserializeOwned>(&self, path: &str, answer: &[u8]) -> Result<T, Failure> {
-        serde_json::from_slice(answer).map_err(|error| {
+    fn read<T: DeserializeOwned>(&self, path: &str, response: &[u8]) -> Result<T, Failure> {
+        serde_json::from_slice(response).map_err(|error| {
             let url = &self.url;
             Failure::failed(format!("unexpected response from {url}{path}: {error}"))
         })
@@ -214,11 +214,11 @@ impl Api {
         path: &str,
         body: Option<Bytes>,
     ) -> Result<Bytes, Failure> {
-        let (status, answer) = self.exchange(method, path, body).await?;
+        let (status, response) = self.exchange(method, path, body).await?;
         if status.is_success() {
-            Ok(answer)
+            Ok(response)
         } else {
-            Err(self.rejected(path, status, &answer))
+            Err(self.rejected(path, status, &response))
         }
     }
 
@@ -233,7 +233,7 @@ impl Api {
         loop {
             let sent = self.send_once(&method, path, body.clone());
             let sent = tokio::time::timeout(self.timeout, sent).await;
-            let (status, wait, answer) = sent.unwrap_or_else(|_| {
+            let (status, wait, response) = sent.unwrap_or_else(|_| {
                 let limit = humantime::format_duration(self.timeout);
                 Err(self.unreachable(&format!("no response within {limit}")))
             })?;
@@ -242,7 +242,7 @@ impl Api {
                 tokio::time::sleep(wait.min(WAIT_MAX)).await;
                 continue;
             }
-            return Ok((status, answer));
+            return Ok((status, response));
         }
     }
 
@@ -264,13 +264,13 @@ impl Api {
         let request = request
             .body(body.unwrap_or_default())
             .map_err(|error| Failure::mistyped(error.to_string()))?;
-        let answer = self.client.send(request).await;
-        let answer = answer.map_err(|reason| self.unreachable(&reason.0))?;
-        let status = answer.status();
-        let seconds = answer.headers().get(header::RETRY_AFTER);
+        let response = self.client.send(request).await;
+        let response = response.map_err(|reason| self.unreachable(&reason.0))?;
+        let status = response.status();
+        let seconds = response.headers().get(header::RETRY_AFTER);
         let seconds = seconds.and_then(|it| it.to_str().ok()?.parse().ok());
         let wait = Duration::from_secs(seconds.unwrap_or(1));
-        Ok((status, wait, answer.into_body()))
+        Ok((status, wait, response.into_body()))
     }
 
     fn unreachable(&self, reason: &str) -> Failure {
@@ -285,14 +285,14 @@ impl Api {
     }
 
     /// Converts an error response to a failure with an exit code and a message for the user.
-    fn rejected(&self, path: &str, status: StatusCode, answer: &[u8]) -> Failure {
+    fn rejected(&self, path: &str, status: StatusCode, response: &[u8]) -> Failure {
         let url = &self.url;
         let unsupported =
             format!("the server at {url} does not support {path}: it is a different release");
-        let Ok(ErrorBody { error }) = serde_json::from_slice(answer) else {
+        let Ok(ErrorBody { error }) = serde_json::from_slice(response) else {
             let message = match status {
                 StatusCode::NOT_FOUND => format!("{unsupported}, or not a Longhaul server"),
-                _ => match plain_text(answer) {
+                _ => match plain_text(response) {
                     Some(reason) => format!("{url}{path} returned status {status}: {reason}"),
                     None => format!("{url}{path} returned status {status}"),
                 },
@@ -328,8 +328,8 @@ impl Api {
 }
 
 /// Returns the text of a short response, such as that of a port that needs TLS. Pages of proxies are left out.
-fn plain_text(answer: &[u8]) -> Option<&str> {
-    let text = std::str::from_utf8(answer).ok()?.trim();
+fn plain_text(response: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(response).ok()?.trim();
     let is_reason = !text.is_empty() && text.len() <= REASON_MAX && !text.starts_with(['<', '{']);
     is_reason.then_some(text)
 }

@@ -136,7 +136,7 @@ pub(super) async fn execute(
         KeyCommand::Enable { name, target } => {
             let path = format!("{KEYS}/{}/enable", encoded(&name));
             Api::open(&target)?
-                .post_without_answer(&path, &json!({}))
+                .post_for_no_content(&path, &json!({}))
                 .await?;
             let told = || format!("{name}: enabled");
             session.print(target.output, told, || json!({ "name": name }))?;

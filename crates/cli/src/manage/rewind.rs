@@ -139,20 +139,24 @@ pub(super) fn event_names(events: &LateEvents) -> String {
 }
 
 /// Says what becomes of late events.
-fn late_events(events: &LateEvents, fate: &str) -> String {
+fn late_events(events: &LateEvents, outcome: &str) -> String {
     let noun = if events.kept == 1 { "event" } else { "events" };
-    format!("{} late {noun} {fate}{}", events.kept, event_names(events))
+    format!(
+        "{} late {noun} {outcome}{}",
+        events.kept,
+        event_names(events)
+    )
 }
 
 /// Formats the result of a rewind.
 pub(super) fn done(rewound: &Rewound) -> String {
-    let fates = [
+    let outcomes = [
         (&rewound.delivered_events, "delivered"),
         (&rewound.dropped_events, "dropped"),
     ];
-    let events = fates
+    let events = outcomes
         .into_iter()
-        .filter_map(|(events, fate)| Some(late_events(events.as_ref()?, fate)));
+        .filter_map(|(events, outcome)| Some(late_events(events.as_ref()?, outcome)));
     let rewound = format!("{}: rewound", one_line(&rewound.instance_id));
     Vec::from_iter([rewound].into_iter().chain(events)).join("; ")
 }

@@ -75,7 +75,7 @@ pub(super) async fn execute(args: TailArgs, session: &mut Session<'_>) -> Result
     let api = Api::open_hub(&args.target)?;
     let mut printed = Printed::default();
     let since = i64::try_from(args.since.as_secs()).unwrap_or(i64::MAX);
-    // The clock of the server counts, so the first answer tells its time.
+    // The clock of the server counts, so the first response tells its time.
     let mut from: Option<Time> = None;
     loop {
         match find(&api, &args, from, since, session.clock()).await {
@@ -152,7 +152,7 @@ async fn find(
                 ("cursor", &cursor),
             ];
             let page: Orchestrations = api.get(&path, &parameters).await?;
-            // The time of the first answer, so that nothing is missed that happens during the search.
+            // The time of the first response, so that nothing is missed that happens during the search.
             as_of.get_or_insert(page.as_of);
             warnings = super::selection::warnings(&page.terms);
             for row in page.items {
@@ -163,8 +163,8 @@ async fn find(
                         .map(|at| (at, row.status.name().to_lowercase())),
                 };
                 if let Some((time, event)) = change {
-                    let place = (time, row.instance_id.clone(), field);
-                    changes.insert(place, Change { time, event, row });
+                    let key = (time, row.instance_id.clone(), field);
+                    changes.insert(key, Change { time, event, row });
                 }
             }
             match page.next {

@@ -148,7 +148,7 @@ fn instance(id: &str, status: &str) -> Value {
 async fn the_backlog_shows_a_parked_item_once() {
     let api = FakeApi::start().await;
     let row = json!({ "kind": "activity", "name": "Pay", "queued": 0, "out": 0, "delayed": 7, "parked": 2, "workers": 1 });
-    api.answer(
+    api.respond(
         200,
         json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "unreachablePartitions": [] }),
     );
@@ -163,7 +163,7 @@ async fn the_backlog_shows_work_that_is_held_on_a_code_mismatch() {
     let row = json!({
         "kind": "activity", "name": "Pay", "queued": 0, "out": 0, "delayed": 0, "parked": 0, "heldOnMismatch": 12, "workers": 1,
     });
-    api.answer(
+    api.respond(
         200,
         json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [row], "unreachablePartitions": [] }),
     );
@@ -184,12 +184,12 @@ fn help_texts() {
 async fn instances_are_listed_page_by_page() {
     let page = |items: Vec<Value>, next: Option<&str>| json!({ "items": items, "next": next, "asOf": "2026-12-18T12:00:00.000Z", "terms": [] });
     let api = FakeApi::start().await;
-    api.answer(200, page(vec![row("order-1", "Running")], Some("p2")));
-    api.answer(200, page(vec![], Some("p3")));
+    api.respond(200, page(vec![row("order-1", "Running")], Some("p2")));
+    api.respond(200, page(vec![], Some("p3")));
     let mut ended = row("order-2", "Failed");
     ended["completedAt"] = json!("2026-12-18T11:00:01.500Z");
     ended["failure"] = json!("PaymentFailed: card expired");
-    api.answer(200, page(vec![ended], None));
+    api.respond(200, page(vec![ended], None));
     let query = "status:running,failed tag:team=pay";
     let words = [
         "instance", "list", "-q", query, "--root", "-H", "my hub", "-o", "wide",
@@ -222,11 +222,11 @@ async fn an_instance_is_shown_with_why_it_waits() {
             { "kind": "timer", "severity": "ok", "text": "a timer fires in 5 minutes" },
         ],
     });
-    api.answer(200, instance("order/1", "Running"));
-    api.answer(200, why.clone());
+    api.respond(200, instance("order/1", "Running"));
+    api.respond(200, why.clone());
     let ended = typed(&api, &["instance", "get", "order/1"]).await;
     golden::check("manage/instance", &ended.results);
-    api.answer(200, why);
+    api.respond(200, why);
     let ended = typed(&api, &["instance", "why", "order/1"]).await;
     golden::check("manage/why", &ended.results);
     let path = "GET /api/v1/hubs/default/orchestrations/order%2F1";
@@ -244,12 +244,12 @@ async fn an_instance_is_shown_with_why_it_waits() {
 async fn waiting_ends_with_the_instance_and_the_exit_code_shows_the_outcome() {
     for (status, code) in [("Completed", 0), ("Failed", 7), ("Terminated", 7)] {
         let api = FakeApi::start().await;
-        api.answer(200, json!({ "instanceId": "a" }));
-        api.answer(200, instance("a", "Pending"));
-        api.answer(200, instance("a", "Running"));
+        api.respond(200, json!({ "instanceId": "a" }));
+        api.respond(200, instance("a", "Pending"));
+        api.respond(200, instance("a", "Running"));
         let mut ended = instance("a", status);
         ended["output"] = json!({ "text": "\"done\"", "bytes": 6 });
-        api.answer(200, ended);
+        api.respond(200, ended);
         let words = [
             "instance", "start", "Flow", "--input", "[1]", "--at", "10m", "--wait",
         ];
@@ -282,7 +282,7 @@ async fn rejections_say_what_to_do_and_have_codes() {
     ] {
         let api = FakeApi::start().await;
         let error = json!({ "code": kind, "message": "it is so", "hint": "do this" });
-        api.answer(status, json!({ "error": error }));
+        api.respond(status, json!({ "error": error }));
         let ended = typed(&api, &["instance", "suspend", "a", "--reason", "why not"]).await;
         assert_eq!((ended.code, &*ended.message), (code, "it is so; do this"));
         let asked = "POST /api/v1/hubs/default/orchestrations/a/suspend {\"reason\":\"why not\"}";
@@ -293,7 +293,7 @@ async fn rejections_say_what_to_do_and_have_codes() {
 #[tokio::test]
 async fn the_text_of_another_rejection_is_shown() {
     let api = FakeApi::start().await;
-    api.answer(400, json!("this port needs TLS"));
+    api.respond(400, json!("this port needs TLS"));
     let ended = typed(&api, &["instance", "suspend", "a"]).await;
     assert_eq!(ended.code, 1);
     assert!(
@@ -309,7 +309,7 @@ async fn a_batch_needs_a_confirmation() {
     let plan = json!({
         "matches": 12, "complete": true, "eligible": 10, "sample": [row("a", "Running")], "terms": [],
     });
-    api.answer(200, plan);
+    api.respond(200, plan);
     let words = [
         "batch",
         "create",
@@ -330,9 +330,9 @@ async fn a_batch_needs_a_confirmation() {
             "expected": 12, "done": done, "skipped": 2, "failed": 0,
         })
     };
-    api.answer(202, job("running", 0));
-    api.answer(200, job("running", 4));
-    api.answer(200, job("completed", 10));
+    api.respond(202, job("running", 0));
+    api.respond(200, job("running", 4));
+    api.respond(200, job("completed", 10));
     let ended = typed(&api, &[&words[..], &["--yes", "--wait"]].concat()).await;
     assert_eq!(ended.code, 7, "two were skipped");
     golden::check(
@@ -350,8 +350,8 @@ async fn a_batch_needs_a_confirmation() {
 async fn a_busy_server_is_asked_again() {
     let api = FakeApi::start().await;
     let error = json!({ "code": "too_many_requests", "message": "later" });
-    api.answer_later(json!({ "error": error }));
-    api.answer(
+    api.respond_retry_later(json!({ "error": error }));
+    api.respond(
         200,
         json!({ "asOf": "2026-12-18T12:00:00.000Z", "items": [], "unreachablePartitions": [] }),
     );
@@ -371,10 +371,10 @@ async fn a_watched_result_is_printed_again_only_when_it_has_changed() {
         for (second, summary) in ["queued", "queued", "at a worker"].iter().enumerate() {
             let as_of = format!("2026-12-18T12:00:0{second}.000Z");
             let why = json!({ "asOf": as_of, "summary": summary, "waiting": true, "severity": "ok", "reasons": [] });
-            api.answer(200, why);
+            api.respond(200, why);
         }
         let error = json!({ "code": "not_found", "message": "it is purged" });
-        api.answer(404, json!({ "error": error }));
+        api.respond(404, json!({ "error": error }));
         let ended = typed(&api, &["instance", "why", "a", "--watch", "-o", output]).await;
         assert_eq!((ended.code, &*ended.message), (3, "it is purged"));
         // Of documents, keep only the first lines and the separators.
@@ -397,8 +397,8 @@ async fn outputs_are_printed_whole() {
     let mut ended = instance("a", "Completed");
     let href = "/api/v1/hubs/default/orchestrations/a/payloads/output";
     ended["output"] = json!({ "text": "\"lo", "bytes": 6, "truncated": true, "href": href });
-    api.answer(200, ended);
-    api.answer(200, json!("long"));
+    api.respond(200, ended);
+    api.respond(200, json!("long"));
     let ended = typed(&api, &["instance", "wait", "a"]).await;
     assert_eq!((ended.code, &*ended.results), (0, "\"long\"\n"));
     assert_eq!(api.asked()[1], format!("GET {href}"));
@@ -407,7 +407,7 @@ async fn outputs_are_printed_whole() {
 #[tokio::test]
 async fn an_option_before_the_id_is_not_taken_for_it() {
     let api = FakeApi::start().await;
-    api.answer(200, instance("a", "Completed"));
+    api.respond(200, instance("a", "Completed"));
     let ended = typed(&api, &["instance", "get", "-oname", "a"]).await;
     assert_eq!((ended.code, &*ended.results), (0, "a\n"));
 }
@@ -416,7 +416,7 @@ async fn an_option_before_the_id_is_not_taken_for_it() {
 async fn only_the_new_key_is_on_standard_output() {
     let api = FakeApi::start().await;
     let key = json!({ "id": "abcdefgh", "name": "packer", "role": "worker", "hubs": ["orders*"] });
-    api.answer(200, json!({ "secret": "lh_abcdefgh_x", "key": key }));
+    api.respond(200, json!({ "secret": "lh_abcdefgh_x", "key": key }));
     let create = [
         "key", "create", "packer", "--role", "worker", "--hub", "orders*",
     ];
@@ -446,7 +446,7 @@ async fn a_rejected_credential_is_a_rejection() {
     let rejected = json!({
         "credential": "none", "clusterRights": [], "hubRights": [], "problem": "the token expired 3m ago",
     });
-    api.answer(200, rejected);
+    api.respond(200, rejected);
     let ended = typed(&api, &["auth", "whoami"]).await;
     assert_eq!(
         (ended.code, &*ended.message),
@@ -456,7 +456,7 @@ async fn a_rejected_credential_is_a_rejection() {
         "subject": "the key packer", "credential": "key", "clusterRights": ["observe"],
         "hubRights": [{ "hubs": "orders*", "rights": ["work"] }],
     });
-    api.answer(200, known);
+    api.respond(200, known);
     let ended = typed(&api, &["auth", "whoami"]).await;
     assert!(
         ended.results.contains("work in orders*"),

@@ -82,7 +82,7 @@ async fn children(api: &Api, parent: &Node) -> Result<Vec<Node>, Failure> {
 fn drawn(nodes: &[Node]) -> String {
     let (mut text, mut completed) = (String::new(), Vec::new());
     let mut hidden_below = None;
-    for (place, node) in nodes.iter().enumerate() {
+    for (index, node) in nodes.iter().enumerate() {
         if hidden_below.is_some_and(|depth| node.depth > depth) {
             continue;
         }
@@ -101,7 +101,7 @@ fn drawn(nodes: &[Node]) -> String {
             text += &format!(
                 "{indent}{id}  {name}  {}{}\n",
                 status(node),
-                counts(node, &nodes[place + 1..])
+                counts(node, &nodes[index + 1..])
             );
         }
     }

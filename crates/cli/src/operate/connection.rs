@@ -88,12 +88,12 @@ impl Connection {
     /// Reads the nodes and partitions.
     pub async fn cluster(&mut self) -> Result<wire::Cluster, Failure> {
         let call = self.client.get_cluster(wire::GetClusterRequest {});
-        answer(&self.url, call).await
+        response_of(&self.url, call).await
     }
 
     pub(super) async fn health(&mut self) -> Result<wire::HealthReport, Failure> {
         let call = self.client.health(wire::HealthRequest {});
-        answer(&self.url, call).await
+        response_of(&self.url, call).await
     }
 
     /// Changes the state of a node in the catalog.
@@ -102,7 +102,7 @@ impl Connection {
         request: wire::SetNodeStateRequest,
     ) -> Result<wire::SetNodeStateResponse, Failure> {
         let call = self.client.set_node_state(request);
-        answer(&self.url, call).await
+        response_of(&self.url, call).await
     }
 
     /// Asks for the leadership of partitions to move.
@@ -111,7 +111,7 @@ impl Connection {
         request: wire::TransferLeaderRequest,
     ) -> Result<wire::TransferLeaderResponse, Failure> {
         let call = self.client.transfer_leader(request);
-        answer(&self.url, call).await
+        response_of(&self.url, call).await
     }
 
     /// Begins to split a partition. Returns the number of the new one.
@@ -119,14 +119,14 @@ impl Connection {
         let call = self
             .client
             .split_partition(wire::SplitPartitionRequest { partition });
-        Ok(answer(&self.url, call).await?.child)
+        Ok(response_of(&self.url, call).await?.child)
     }
 
     pub(super) async fn backup_status(&mut self) -> Result<wire::BackupStatus, Failure> {
         let call = self
             .client
             .get_backup_status(wire::GetBackupStatusRequest {});
-        answer(&self.url, call).await
+        response_of(&self.url, call).await
     }
 
     /// Seals the cluster. Returns the number of work items that had not ended. The server limits the time of each step.
@@ -144,7 +144,7 @@ impl Connection {
             .map_err(|status| rejected(&self.url, &status))
     }
 
-    /// Starts a backup and returns the stream of its parts. The caller converts errors of the stream with [`refused`].
+    /// Starts a backup and returns the stream of its parts. The caller converts errors of the stream with [`rejected`].
     pub(super) async fn backup(&mut self) -> Result<tonic::Streaming<wire::BackupPart>, Failure> {
         let begun = self.client.backup(wire::BackupRequest {}).await;
         begun
@@ -153,7 +153,7 @@ impl Connection {
     }
 }
 
-async fn answer<T>(
+async fn response_of<T>(
     url: &str,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Failure> {

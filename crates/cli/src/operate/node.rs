@@ -12,7 +12,7 @@ use super::{
     Connection, Failure, FailureKind, Outcome, Session, Target, WatchedTarget, json, tables, within,
 };
 
-/// `--wait` fails if the cluster has not answered for this long.
+/// `--wait` fails if the cluster has not responded for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// Subcommands of `longhaul node`.
@@ -223,7 +223,7 @@ fn of(node: &str) -> request::Node {
     }
 }
 
-/// Waits until the node has reached the state. Retries while the connected node does not answer, because it may be the
+/// Waits until the node has reached the state. Retries while the connected node does not respond, because it may be the
 /// one that leaves the cluster.
 async fn watch(
     goal: Goal,

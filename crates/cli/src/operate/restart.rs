@@ -13,7 +13,7 @@ pub(super) async fn execute(
 ) -> Result<Outcome, Failure> {
     let mut connection = open(&target).await?;
     let mut cluster = connection.cluster().await?;
-    // A node answers pings long before it has opened its replicas, but reports its condition only after that.
+    // A node responds to pings long before it has opened its replicas, but reports its condition only after that.
     let started = connection.health().await?.conditions;
     for node in &mut cluster.nodes {
         node.contact

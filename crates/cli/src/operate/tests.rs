@@ -222,7 +222,7 @@ async fn a_restart_is_safe_while_majorities_remain() {
         (ended.code(), &*ended.results),
         (0, "n3 can be restarted\n")
     );
-    // Both partitions have replicas on n1 and n2 only, so neither may go down. The node that answers is n1.
+    // Both partitions have replicas on n1 and n2 only, so neither may go down. The node that responds is n1.
     let ended = against(&cluster, &words[..2]).await;
     let expected = "n1 must not be restarted now: no majority would remain for partitions 0, 1\n";
     assert_eq!((ended.code(), &*ended.results), (10, expected));
@@ -501,7 +501,7 @@ fn wrong_command_lines_are_rejected() {
         &["backup", "create"],
     ] {
         let parsed = Cli::try_parse_from(std::iter::once(&"longhaul").chain(words));
-        let error = parsed.expect_err("refused");
+        let error = parsed.expect_err("rejected");
         assert_eq!(error.exit_code(), 2, "{words:?}");
     }
 }

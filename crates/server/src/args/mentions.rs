@@ -8,7 +8,7 @@ use clap::error::ErrorKind;
 use super::Cli;
 
 /// Directories whose texts name commands.
-const PLACES: [&str; 4] = ["crates", "docs", "deploy", "ui/src"];
+const DIRECTORIES: [&str; 4] = ["crates", "docs", "deploy", "ui/src"];
 
 /// Returns the files below a directory with texts for users, without those of tests.
 fn files(dir: &Path, found: &mut Vec<PathBuf>) {
@@ -70,15 +70,15 @@ fn rejection(command: &str) -> Option<String> {
 fn commands_in_messages_and_documents_exist() {
     let root = Path::new("../..");
     let mut texts = Vec::new();
-    for place in PLACES {
-        files(&root.join(place), &mut texts);
+    for directory in DIRECTORIES {
+        files(&root.join(directory), &mut texts);
     }
     let mut count = 0;
     let mut rejected = Vec::new();
     for path in texts {
         let text = std::fs::read_to_string(&path).expect("readable");
-        for (place, begin) in text.match_indices("`longhaul ") {
-            let rest = &text[place + 1..];
+        for (index, begin) in text.match_indices("`longhaul ") {
+            let rest = &text[index + 1..];
             let command = rest.split('`').next().unwrap_or_default();
             // Long texts in source code continue on the next line.
             let command = command.replace("\\\n", " ");

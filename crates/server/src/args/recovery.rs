@@ -92,7 +92,7 @@ pub enum StandbyCommand {
 
         /// The standby
         #[command(flatten)]
-        place: StandbyLocation,
+        location: StandbyLocation,
     },
 }
 

@@ -308,7 +308,7 @@ mod tests {
         let mut content = create(&year, NOW).expect("created");
         let other = create(&year, NOW).expect("created");
         content.insert(AUTHORITY_KEY.to_owned(), other[AUTHORITY_KEY].clone());
-        let error = renew(&content, &year, NOW).expect_err("refused");
+        let error = renew(&content, &year, NOW).expect_err("rejected");
         assert!(
             format!("{error:#}").contains("does not belong"),
             "{error:#}"

@@ -30,7 +30,7 @@ async fn api_server(set: Value) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let path = format!("/apis/apps/v1/namespaces/shop/statefulsets/{SET}");
-    let answer = async move |headers: HeaderMap| {
+    let handler = async move |headers: HeaderMap| {
         let credential = headers.get("authorization").map(|it| it.as_bytes());
         let rejection = |message: &str| Json(json!({ "kind": "Status", "message": message }));
         if credential != Some(format!("Bearer {TOKEN}").as_bytes()) {
@@ -46,7 +46,7 @@ async fn api_server(set: Value) -> String {
             (StatusCode::OK, Json(set))
         }
     };
-    let routes = Router::new().route(&path, get(answer));
+    let routes = Router::new().route(&path, get(handler));
     tokio::spawn(async move { axum::serve(listener, routes).await });
     format!("http://{address}")
 }
@@ -126,7 +126,7 @@ fn reason(end: End) -> String {
 }
 
 #[tokio::test]
-async fn a_pod_without_a_place_hands_its_replicas_over() {
+async fn a_pod_that_is_scaled_away_hands_its_replicas_over() {
     let mut cluster = pods();
     cluster.then(|_| {});
     cluster.then(|it| it.nodes[2].state = wire::NodeState::Leaving.into());

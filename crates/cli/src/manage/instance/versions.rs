@@ -104,11 +104,11 @@ async fn until_drained(
     args: &VersionsArgs,
     session: &mut Session<'_>,
 ) -> Result<Versions, Failure> {
-    let (mut has_answered, mut is_known, mut was_drained) = (false, args.allow_unknown, false);
+    let (mut has_responded, mut is_known, mut was_drained) = (false, args.allow_unknown, false);
     loop {
         let pending = match find(api, args).await {
             Ok(found) => {
-                has_answered = true;
+                has_responded = true;
                 is_known |= !found.summary.versions.is_empty();
                 let pending = remaining(&found.summary);
                 if pending.is_none() && was_drained {
@@ -120,7 +120,7 @@ async fn until_drained(
                 pending
             }
             // Retry, because another node will take over soon.
-            Err(failure) if has_answered && failure.kind == FailureKind::Unreachable => {
+            Err(failure) if has_responded && failure.kind == FailureKind::Unreachable => {
                 Some(failure.message)
             }
             Err(failure) => return Err(failure),

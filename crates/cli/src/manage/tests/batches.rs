@@ -29,8 +29,8 @@ fn plan() -> Value {
 #[tokio::test]
 async fn the_job_has_the_time_of_the_plan_that_was_confirmed() {
     let api = FakeApi::start().await;
-    api.answer(200, plan());
-    api.answer(202, job("b1"));
+    api.respond(200, plan());
+    api.respond(202, job("b1"));
     let ended = answered(&api, &REWIND, Some(|| Ok("default".to_owned()))).await;
     assert!(
         ended.progress.contains("To rewind 3 instances"),
@@ -44,7 +44,7 @@ async fn an_interrupted_job_shows_a_lower_bound_and_numbers_that_add_up() {
     let api = FakeApi::start().await;
     let mut job = job("b1");
     (job["done"], job["unmatched"], job["interrupted"]) = (json!(1), json!(2), json!(true));
-    api.answer(200, job);
+    api.respond(200, job);
     let text = typed(&api, &["batch", "get", "b1"]).await.results;
     assert!(
         text.contains("at least 1 of 3 changed, 2 no longer matched\n"),
@@ -57,7 +57,7 @@ async fn children_that_were_rewound_with_a_parent_are_counted_once() {
     let api = FakeApi::start().await;
     let mut job = job("b1");
     (job["expected"], job["unmatched"], job["withParent"]) = (json!(6), json!(3), json!(2));
-    api.answer(200, job);
+    api.respond(200, job);
     let text = typed(&api, &["batch", "get", "b1"]).await.results;
     assert!(
         text.contains("3 of 6 changed, 2 rewound with a parent, 1 no longer matched\n"),
@@ -69,10 +69,10 @@ async fn children_that_were_rewound_with_a_parent_are_counted_once() {
 async fn waiting_ends_with_the_outcome() {
     for output in ["table", "json"] {
         let api = FakeApi::start().await;
-        api.answer(200, plan());
-        api.answer(202, job("b1"));
-        api.answer(200, outcome(0, json!({ "Running": 3 })));
-        api.answer(200, outcome(1, json!({ "Failed": 2, "Completed": 1 })));
+        api.respond(200, plan());
+        api.respond(202, job("b1"));
+        api.respond(200, outcome(0, json!({ "Running": 3 })));
+        api.respond(200, outcome(1, json!({ "Failed": 2, "Completed": 1 })));
         let ended = typed(
             &api,
             &[&REWIND[..], &["--yes", "--wait", "-o", output]].concat(),
@@ -94,11 +94,11 @@ async fn waiting_ends_with_the_outcome() {
 #[tokio::test]
 async fn instances_that_do_not_end_are_not_waited_for() {
     let api = FakeApi::start().await;
-    api.answer(200, plan());
-    api.answer(202, job("b1"));
-    api.answer(200, outcome(0, json!({ "Running": 3 })));
+    api.respond(200, plan());
+    api.respond(202, job("b1"));
+    api.respond(200, outcome(0, json!({ "Running": 3 })));
     for second in [20, 40, 50] {
-        api.answer(
+        api.respond(
             200,
             outcome(second, json!({ "Running": 2, "Completed": 1 })),
         );
@@ -115,12 +115,12 @@ async fn instances_that_do_not_end_are_not_waited_for() {
 async fn the_beginning_of_an_id_names_a_job_if_it_is_unique() {
     for (id, code) in [("ab", 0), ("a", 2), ("b", 3), ("", 3)] {
         let api = FakeApi::start().await;
-        api.answer(
+        api.respond(
             404,
             json!({ "error": { "code": "not_found", "message": "no such job" } }),
         );
-        api.answer(200, json!({ "items": [job("ab1"), job("ac1")] }));
-        api.answer(200, job("ab1"));
+        api.respond(200, json!({ "items": [job("ab1"), job("ac1")] }));
+        api.respond(200, job("ab1"));
         assert_eq!(
             typed(&api, &["batch", "cancel", id]).await.code,
             code,

@@ -144,45 +144,45 @@ pub(super) fn looks() -> Vec<(&'static str, Value, &'static str)> {
 
 #[tokio::test]
 async fn reading_commands_have_every_format_and_their_json_keeps_its_shape() {
-    async fn printed(line: &str, answer: &Value, output: &str) -> String {
+    async fn printed(line: &str, response: &Value, output: &str) -> String {
         let api = FakeApi::start().await;
-        api.answer(200, answer.clone());
+        api.respond(200, response.clone());
         let words: Vec<&str> = line.split(' ').chain(["-o", output]).collect();
         let ended = typed(&api, &words).await;
         assert_eq!((ended.code, &*ended.message), (0, ""), "{words:?}");
         ended.results
     }
-    let json_of = |line: &str, answer: &Value| match line.contains("history") {
-        true => answer["items"].clone(),
+    let json_of = |line: &str, response: &Value| match line.contains("history") {
+        true => response["items"].clone(),
         false if line == "instance causes" => {
-            let mut answer = answer.clone();
-            answer["causes"][0]["q"] = json!("status:failed root:true cause:17");
-            answer
+            let mut response = response.clone();
+            response["causes"][0]["q"] = json!("status:failed root:true cause:17");
+            response
         }
-        false => answer.clone(),
+        false => response.clone(),
     };
-    for (line, mut answer, name) in looks() {
+    for (line, mut response, name) in looks() {
         for output in ["table", "wide", "yaml"] {
-            let text = printed(line, &answer, output).await;
+            let text = printed(line, &response, output).await;
             assert!(text.contains(name), "{line} -o {output}: {text}");
         }
-        if answer["items"].is_array() || answer["id"].is_string() {
-            let names = printed(line, &answer, "name").await;
+        if response["items"].is_array() || response["id"].is_string() {
+            let names = printed(line, &response, "name").await;
             assert_eq!(names, format!("{name}\n"), "{line}");
         }
-        let lines = printed(line, &answer, "jsonl").await;
+        let lines = printed(line, &response, "jsonl").await;
         assert_eq!(lines.lines().count(), 1, "{line}: {lines}");
-        let text = printed(line, &answer, "json").await;
+        let text = printed(line, &response, "json").await;
         let value: Value = serde_json::from_str(&text).expect(line);
-        assert_eq!(value, json_of(line, &answer), "{line}");
+        assert_eq!(value, json_of(line, &response), "{line}");
 
-        if answer["items"].is_array() {
-            answer["items"] = json!([]);
-            let text = printed(line, &answer, "json").await;
+        if response["items"].is_array() {
+            response["items"] = json!([]);
+            let text = printed(line, &response, "json").await;
             let value: Value = serde_json::from_str(&text).expect(line);
-            assert_eq!(value, json_of(line, &answer), "{line}, empty");
+            assert_eq!(value, json_of(line, &response), "{line}, empty");
             for output in ["jsonl", "name"] {
-                assert_eq!(printed(line, &answer, output).await, "", "{line}, empty");
+                assert_eq!(printed(line, &response, output).await, "", "{line}, empty");
             }
         }
     }
@@ -197,7 +197,7 @@ async fn changing_commands_send_the_right_requests() {
         found.expect("there").1.clone()
     };
     let in_hub = "POST /api/v1/hubs/default";
-    for (line, answer, asked) in [
+    for (line, response, asked) in [
         (
             "instance resume a",
             instance.clone(),
@@ -257,7 +257,7 @@ async fn changing_commands_send_the_right_requests() {
         ),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, answer);
+        api.respond(200, response);
         let words: Vec<&str> = line.split(' ').collect();
         let ended = typed(&api, &words).await;
         assert_eq!((ended.code, &*ended.message), (0, ""), "{line}");
@@ -277,7 +277,7 @@ async fn an_incomplete_list_is_reported_on_standard_error() {
         let list = looks().into_iter().find(|it| it.0 == "instance list");
         let (_, mut page, _) = list.expect("there");
         page["next"] = json!("p2");
-        api.answer(200, page);
+        api.respond(200, page);
         let words = ["instance", "list", "--limit", "1", "-o", output];
         let ended = typed(&api, &words).await;
         assert_eq!(ended.code, 0, "{}", ended.message);
@@ -300,8 +300,8 @@ async fn a_terminal_is_asked_for_confirmation_unless_the_format_is_for_programs(
         (hub, "json", 5, 1),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, plan.clone());
-        api.answer(202, job.clone());
+        api.respond(200, plan.clone());
+        api.respond(202, job.clone());
         let words = ["batch", "create", "--op", "purge", "--all", "-o", output];
         let ended = answered(&api, &words, Some(answers)).await;
         assert_eq!(ended.code, code, "{}", ended.message);
@@ -324,7 +324,7 @@ async fn an_empty_filter_is_rejected() {
 async fn ids_with_commas_are_not_split() {
     let api = FakeApi::start().await;
     let plan = json!({ "matches": 2, "complete": true, "eligible": 2, "sample": [], "terms": [] });
-    api.answer(200, plan);
+    api.respond(200, plan);
     let words = ["batch", "create", "--op", "purge", "--dry-run"];
     let ids = ["--ids", "a,b", "--ids", "c"];
     let ended = typed(&api, &[&words[..], &ids[..]].concat()).await;

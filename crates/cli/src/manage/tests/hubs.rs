@@ -14,7 +14,7 @@ async fn a_hub_is_shown_with_the_counts_that_the_server_sends() {
         json!({ "asOf": "2026-12-18T12:00:00.000Z", "total": 3, "byStatus": { "Running": 3 } });
     for (hub, expected) in [(hub(), "not counted"), (counted, "3 running")] {
         let api = FakeApi::start().await;
-        api.answer(200, hub);
+        api.respond(200, hub);
         let ended = typed(&api, &["hub", "get", "orders"]).await;
         assert_eq!(ended.code, 0, "{ended:?}");
         assert!(ended.results.contains(expected), "{ended:?}");
@@ -26,7 +26,7 @@ async fn a_hub_is_shown_with_the_counts_that_the_server_sends() {
 async fn the_clock_is_advanced_and_shown_with_its_offset() {
     let clock = |ms: u64| json!({ "now": "2026-12-18T12:00:00.000Z", "offsetMs": ms });
     let api = FakeApi::start().await;
-    api.answer(200, clock(47 * 3_600_000));
+    api.respond(200, clock(47 * 3_600_000));
     let ended = typed(&api, &["hub", "advance", "orders", "--by", "47h"]).await;
     assert_eq!(
         ended.results,
@@ -45,7 +45,7 @@ async fn the_clock_is_advanced_and_shown_with_its_offset() {
     ] {
         let (api, mut hub) = (FakeApi::start().await, hub());
         hub["clock"] = clock(ms);
-        api.answer(200, hub);
+        api.respond(200, hub);
         let ended = typed(&api, &["hub", "get", "orders"]).await;
         assert!(ended.results.contains(expected), "{ended:?}");
     }

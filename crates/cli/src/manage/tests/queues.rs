@@ -20,8 +20,8 @@ async fn a_user_is_asked_before_paused_work_goes() {
         let api = FakeApi::start().await;
         let error =
             json!({ "code": "failed_precondition", "message": RELEASE, "field": "keepPauses" });
-        api.answer(409, json!({ "error": error }));
-        api.answer(200, deleted());
+        api.respond(409, json!({ "error": error }));
+        api.respond(200, deleted());
         let ended = answered(&api, &["queue", "delete", "stop"], Some(answers)).await;
         assert!(
             ended.progress.contains(&format!("{RELEASE}. Continue?")),
@@ -35,7 +35,7 @@ async fn a_user_is_asked_before_paused_work_goes() {
 async fn a_script_needs_yes_to_let_paused_work_go() {
     let api = FakeApi::start().await;
     let error = json!({ "code": "failed_precondition", "message": RELEASE, "field": "keepPauses" });
-    api.answer(409, json!({ "error": error }));
+    api.respond(409, json!({ "error": error }));
     let ended = typed(&api, &["queue", "delete", "stop"]).await;
     assert_eq!((ended.code, api.asked().len()), (5, 1));
     assert!(
@@ -44,7 +44,7 @@ async fn a_script_needs_yes_to_let_paused_work_go() {
     );
 
     let api = FakeApi::start().await;
-    api.answer(200, deleted());
+    api.respond(200, deleted());
     let ended = typed(&api, &["queue", "delete", "stop", "--yes"]).await;
     assert_eq!(
         (ended.code, ended.progress),

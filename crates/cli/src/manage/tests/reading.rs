@@ -9,9 +9,9 @@ use super::{instance, row, run_in};
 const AT: &str = "2026-12-18T11:00:00.123456789Z";
 
 /// Runs a command in Berlin. Returns its output and its request.
-async fn printed(line: &str, answer: &Value, width: Option<usize>) -> (String, String) {
+async fn printed(line: &str, response: &Value, width: Option<usize>) -> (String, String) {
     let api = FakeApi::start().await;
-    api.answer(200, answer.clone());
+    api.respond(200, response.clone());
     let ended = run_in(&api, &Vec::from_iter(line.split(' ')), |session| {
         session.terminal.width = width;
         session.zone = "Europe/Berlin".parse().expect("a zone");
@@ -55,17 +55,17 @@ async fn payloads_and_failures_fit_a_terminal_and_stay_on_one_line_in_a_pipe() {
     let (mut entity, mut failed) = (entity(), instance("a", "Failed"));
     entity["state"] = json!({ "text": long, "bytes": long.len() });
     failed["failureDetails"] = json!({ "type": "Error", "message": long });
-    for (line, answer) in [
+    for (line, response) in [
         ("entity get @counter@a", entity),
         ("instance get a", failed),
     ] {
-        let (text, _) = printed(line, &answer, Some(80)).await;
+        let (text, _) = printed(line, &response, Some(80)).await;
         assert!(
             text.lines().all(|it| it.width() <= 80) && text.contains("-o json shows more"),
             "{text}"
         );
         assert!(
-            printed(line, &answer, None).await.0.contains(&long),
+            printed(line, &response, None).await.0.contains(&long),
             "{line}"
         );
     }
@@ -73,8 +73,8 @@ async fn payloads_and_failures_fit_a_terminal_and_stay_on_one_line_in_a_pipe() {
 
 #[tokio::test]
 async fn keys_and_entities_have_the_times_of_the_reader() {
-    for (line, answer) in [("entity get @counter@a", entity()), ("key list", keys())] {
-        let (text, _) = printed(line, &answer, None).await;
+    for (line, response) in [("entity get @counter@a", entity()), ("key list", keys())] {
+        let (text, _) = printed(line, &response, None).await;
         assert!(text.contains("2026-12-18 12:00:00+01:00"), "{text}");
     }
 }

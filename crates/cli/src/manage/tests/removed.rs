@@ -17,11 +17,11 @@ fn rewinds() -> Value {
     }] })
 }
 
-fn answer_events(api: &FakeApi) {
-    api.answer(200, rewinds());
+fn respond_with_events(api: &FakeApi) {
+    api.respond(200, rewinds());
     for (index, name, next) in [(0, "Charge", Some("more")), (1, "Release", None)] {
         let event = json!({ "index": index, "eventId": index + 2, "timestamp": AT, "type": "TaskScheduled", "name": name });
-        api.answer(
+        api.respond(
             200,
             json!({ "executionId": "e0", "items": [event], "next": next, "total": 2, "asOf": AT }),
         );
@@ -33,17 +33,17 @@ async fn removed_steps_are_shown_with_what_was_dropped() {
     let api = FakeApi::start().await;
     let mut rewound = instance("o", "Completed");
     rewound["recordedRewinds"] = json!(2);
-    api.answer(200, rewound);
-    api.answer(200, rewinds());
+    api.respond(200, rewound);
+    api.respond(200, rewinds());
     let shown = typed(&api, &["instance", "get", "o"]).await;
-    answer_events(&api);
+    respond_with_events(&api);
     let listed = typed(&api, &["instance", "history", "o", "--removed"]).await;
     golden::check(
         "manage/removed",
         &[shown.results, listed.results, listed.progress].join("----\n"),
     );
 
-    answer_events(&api);
+    respond_with_events(&api);
     let listed = typed(
         &api,
         &["instance", "history", "o", "--removed", "-o", "json"],

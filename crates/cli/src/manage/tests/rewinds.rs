@@ -18,8 +18,8 @@ async fn a_rewind_prints_the_warnings_of_its_plan_without_asking() {
     let api = FakeApi::start().await;
     let mut plan = plan();
     plan["warnings"] = json!([{ "kind": "repeats", "text": "", "textParts": [{ "kind": "text", "text": "Pay runs again." }] }]);
-    api.answer(200, plan);
-    api.answer(200, json!({ "instanceId": "a" }));
+    api.respond(200, plan);
+    api.respond(200, json!({ "instanceId": "a" }));
     let ended = typed(
         &api,
         &[
@@ -41,18 +41,18 @@ async fn a_rewind_prints_the_warnings_of_its_plan_without_asking() {
 #[tokio::test]
 async fn a_rewind_says_which_late_events_it_delivers_or_drops() {
     let events = json!({ "kept": 5, "names": { "approval": 1, "payment": 2 } });
-    for (flags, field, fate) in [
+    for (flags, field, outcome) in [
         (&[][..], "deliveredEvents", "delivered"),
         (&["--drop-events"], "droppedEvents", "dropped"),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, plan());
-        api.answer(200, json!({ "instanceId": "a", field: events }));
+        api.respond(200, plan());
+        api.respond(200, json!({ "instanceId": "a", field: events }));
         let ended = typed(&api, &[&["instance", "rewind", "a"], flags].concat()).await;
         let names = "approval, payment (2), and 2 more";
         assert_eq!(
             ended.results,
-            format!("a: rewound; 5 late events {fate}: {names}\n")
+            format!("a: rewound; 5 late events {outcome}: {names}\n")
         );
     }
 }
@@ -61,12 +61,12 @@ async fn a_rewind_says_which_late_events_it_delivers_or_drops() {
 async fn only_a_confirmed_rewind_goes_ahead_without_its_plan() {
     let api = FakeApi::start().await;
     let denied = json!({ "error": { "code": "permission_denied", "message": "no" } });
-    api.answer(403, denied.clone());
+    api.respond(403, denied.clone());
     let ended = typed(&api, &["instance", "rewind", "a"]).await;
     assert_ne!(ended.code, 0);
 
-    api.answer(403, denied);
-    api.answer(200, json!({ "instanceId": "a" }));
+    api.respond(403, denied);
+    api.respond(200, json!({ "instanceId": "a" }));
     let ended = typed(
         &api,
         &["instance", "rewind", "a", "--reason", "paid", "--yes"],
@@ -95,8 +95,8 @@ async fn a_rewind_that_starts_sub_orchestrations_over_needs_a_confirmation() {
         let api = FakeApi::start().await;
         let mut plan = plan();
         plan["warnings"] = json!([{ "kind": "restarts", "text": "", "textParts": [{ "kind": "text", "text": "Ship starts over." }] }]);
-        api.answer(200, plan);
-        api.answer(200, json!({ "instanceId": "a" }));
+        api.respond(200, plan);
+        api.respond(200, json!({ "instanceId": "a" }));
         let ended = answered(
             &api,
             &[&["instance", "rewind", "a"][..], flags].concat(),

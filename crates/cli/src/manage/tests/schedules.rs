@@ -68,7 +68,7 @@ async fn creation_prints_the_next_runs_in_the_zone_of_the_schedule() {
     let api = FakeApi::start().await;
     let change =
         json!({ "instanceId": "@schedule@sales", "outcome": "applied", "schedule": cron("sales") });
-    api.answer(200, change);
+    api.respond(200, change);
     let line = "schedule create sales --orchestration Report --time-zone Europe/Berlin --input [1] --version 2.0 \
                 --tag a=b --tag c=d --overlap allow --catch-up 2h --start 10m --cron";
     let words = Vec::from_iter(line.split(' ').chain(["0 6 * * MON-FRI"]));
@@ -94,7 +94,7 @@ async fn an_update_sends_only_what_it_changes() {
         ),
     ] {
         let api = FakeApi::start().await;
-        api.answer(
+        api.respond(
             202,
             json!({ "instanceId": "@schedule@a", "outcome": "queued" }),
         );
@@ -127,7 +127,7 @@ async fn only_a_rejected_change_fails() {
     ] {
         let api = FakeApi::start().await;
         change["instanceId"] = json!("@schedule@a");
-        api.answer(200, change);
+        api.respond(200, change);
         let ended = typed(&api, &["schedule", "pause", "a"]).await;
         let output = ended.results + &ended.message;
         assert_eq!((ended.code, &*output), (code, printed));
@@ -138,7 +138,7 @@ async fn only_a_rejected_change_fails() {
 async fn a_warning_goes_to_standard_error() {
     let api = FakeApi::start().await;
     let change = json!({ "instanceId": "@schedule@a", "outcome": "applied", "warning": "runs receive a string" });
-    api.answer(200, change);
+    api.respond(200, change);
     let ended = typed(&api, &["schedule", "set", "a", "--input", "{}"]).await;
     assert_eq!((ended.code, &*ended.results), (0, "a: updated\n"));
     assert_eq!(ended.progress, "warning: runs receive a string\n");
@@ -172,7 +172,7 @@ async fn the_list_shows_both_kinds_and_explains_problems_on_standard_error() {
         stopped,
     ];
     let api = FakeApi::start().await;
-    api.answer(200, json!({ "items": items }));
+    api.respond(200, json!({ "items": items }));
     let ended = typed(&api, &["schedule", "list"]).await;
     assert_eq!(ended.code, 0, "{}", ended.message);
     golden::check("manage/schedules", &ended.results);
@@ -186,7 +186,7 @@ async fn the_list_shows_both_kinds_and_explains_problems_on_standard_error() {
 #[tokio::test]
 async fn a_schedule_is_shown_with_its_problems_and_the_runs_that_did_not_start() {
     let api = FakeApi::start().await;
-    api.answer(200, skipping());
+    api.respond(200, skipping());
     let ended = typed(&api, &["schedule", "get", "skipping"]).await;
     assert_eq!(ended.code, 0, "{}", ended.message);
     golden::check("manage/schedule", &ended.results);
@@ -195,7 +195,7 @@ async fn a_schedule_is_shown_with_its_problems_and_the_runs_that_did_not_start()
 #[tokio::test]
 async fn a_backfill_sends_its_range_and_says_which_runs_were_queued() {
     let api = FakeApi::start().await;
-    api.answer(
+    api.respond(
         200,
         json!({ "instanceIds": ["a-1", "a-2", "a-4"], "existing": 1 }),
     );

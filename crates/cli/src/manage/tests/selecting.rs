@@ -8,7 +8,7 @@ use super::every::looks;
 use super::server::FakeApi;
 use super::{Cli, answered, typed};
 
-fn answer_to(line: &str) -> Value {
+fn response_to(line: &str) -> Value {
     looks()
         .into_iter()
         .find(|it| it.0 == line)
@@ -24,10 +24,10 @@ fn doubted() -> Value {
 async fn warnings_about_a_filter_go_to_standard_error() {
     for command in ["instance list", "instance causes"] {
         let api = FakeApi::start().await;
-        let mut answer = answer_to(command);
-        answer["terms"] = doubted();
-        answer["next"] = Value::Null;
-        api.answer(200, answer);
+        let mut response = response_to(command);
+        response["terms"] = doubted();
+        response["next"] = Value::Null;
+        api.respond(200, response);
         let line = format!("{command} -q id:a,b -o json");
         let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
         assert_eq!((ended.code, &*ended.progress), (0, "warning: a comma\n"));
@@ -45,9 +45,9 @@ async fn an_exclusion_that_matches_nothing_is_a_warning_but_no_question() {
         "id": "b1", "hub": "default", "action": "purge", "state": "running", "createdAt": now, "updatedAt": now,
         "done": 0, "skipped": 0, "failed": 0, "terms": terms,
     });
-    for (mode, status, answer) in [("--dry-run", 200, plan), ("--yes", 202, job)] {
+    for (mode, status, response) in [("--dry-run", 200, plan), ("--yes", 202, job)] {
         let api = FakeApi::start().await;
-        api.answer(status, answer);
+        api.respond(status, response);
         let purge = ["batch", "create", "--op", "purge", "-q", "-id:a", mode];
         let ended = answered(&api, &purge, Some(|| Ok("n".to_owned()))).await;
         assert_eq!(
@@ -94,7 +94,7 @@ async fn the_filter_of_a_cause_has_the_terms_of_the_count() {
         (&["--children"], false, "name:A status:failed cause:17"),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, answer_to("instance causes"));
+        api.respond(200, response_to("instance causes"));
         let text = typed(
             &api,
             &[&["instance", "causes", "-q", "name:A"], more].concat(),
@@ -114,7 +114,7 @@ async fn the_filter_of_a_cause_has_the_terms_of_the_count() {
 async fn a_list_has_sub_orchestrations_unless_it_is_told_otherwise() {
     for more in [&[][..], &["--root"]] {
         let api = FakeApi::start().await;
-        api.answer(200, answer_to("instance list"));
+        api.respond(200, response_to("instance list"));
         typed(
             &api,
             &[&["instance", "list", "-q", "name:A"], more].concat(),
@@ -127,9 +127,9 @@ async fn a_list_has_sub_orchestrations_unless_it_is_told_otherwise() {
 #[tokio::test]
 async fn the_list_shows_why_instances_need_attention() {
     let api = FakeApi::start().await;
-    let mut page = answer_to("instance list");
+    let mut page = response_to("instance list");
     page["items"][0]["attention"] = json!({ "reason": "no-worker", "name": "Pay", "text": "no worker accepts Pay", "since": page["asOf"] });
-    api.answer(200, page);
+    api.respond(200, page);
     let text = typed(&api, &["instance", "list", "--attention"])
         .await
         .results;
@@ -153,7 +153,7 @@ async fn attention_names_the_command_that_prints_ids() {
 async fn attention_tells_none_from_unknown() {
     let api = FakeApi::start().await;
     for complete in [true, false] {
-        api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "total": 0, "complete": complete, "groups": [] }));
+        api.respond(200, json!({ "asOf": "2026-12-18T12:00:00Z", "total": 0, "complete": complete, "groups": [] }));
         let text = typed(&api, &["instance", "attention"]).await.results;
         assert!(
             text.contains("in task hub default needs attention"),
@@ -161,7 +161,7 @@ async fn attention_tells_none_from_unknown() {
         );
         assert_eq!(text.starts_with("No instance "), complete, "{text}");
     }
-    api.answer(
+    api.respond(
         404,
         json!({ "error": { "code": "not_found", "message": "unknown route" } }),
     );
@@ -177,9 +177,9 @@ async fn an_operator_is_told_what_is_hidden_and_what_is_not() {
     let api = FakeApi::start().await;
     let now = "2026-12-18T12:00:00Z";
 
-    let mut list = answer_to("instance list");
+    let mut list = response_to("instance list");
     list["items"] = json!([{ "instanceId": "a", "name": "Pay", "status": "Failed", "createdAt": now, "updatedAt": now, "cause": "CardError" }]);
-    api.answer(200, list);
+    api.respond(200, list);
     let list = typed(&api, &["instance", "list"]).await.results;
     assert!(
         list.contains("CAUSE") && list.contains("CardError"),
@@ -188,7 +188,7 @@ async fn an_operator_is_told_what_is_hidden_and_what_is_not() {
 
     let text = Phrase::from("Failed: CardError (message hidden).");
     let reason = json!({ "kind": "ended", "severity": "attention", "text": text.plain(), "textParts": text });
-    api.answer(200, json!({ "asOf": now, "summary": "", "waiting": false, "severity": "attention", "reasons": [reason, reason] }));
+    api.respond(200, json!({ "asOf": now, "summary": "", "waiting": false, "severity": "attention", "reasons": [reason, reason] }));
     let why = typed(&api, &["instance", "why", "a"]).await.results;
     assert_eq!(why.matches("\"read\" permission").count(), 1, "{why}");
 
@@ -196,7 +196,7 @@ async fn an_operator_is_told_what_is_hidden_and_what_is_not() {
         let causes = ["CardError", second].map(|it| {
             json!({ "cause": it, "errorType": it, "count": 1, "orchestrations": [], "first": now, "last": now, "instanceId": "a", "q": "cause:1" })
         });
-        api.answer(200, json!({ "asOf": now, "total": 2, "complete": true, "byStatus": {}, "causes": causes, "terms": [] }));
+        api.respond(200, json!({ "asOf": now, "total": 2, "complete": true, "byStatus": {}, "causes": causes, "terms": [] }));
         let causes = typed(&api, &["instance", "causes"]).await.results;
         assert!(causes.contains(second), "{causes}");
         assert_eq!(
@@ -206,7 +206,7 @@ async fn an_operator_is_told_what_is_hidden_and_what_is_not() {
         );
     }
 
-    api.answer(200, json!({ "subject": "the key on-call", "credential": "key", "clusterRights": ["observe", "operate"], "hubRights": [] }));
+    api.respond(200, json!({ "subject": "the key on-call", "credential": "key", "clusterRights": ["observe", "operate"], "hubRights": [] }));
     let caller = typed(&api, &["auth", "whoami"]).await.results;
     assert!(
         caller.contains("diagnose instances") && !caller.contains("none"),
@@ -219,7 +219,7 @@ async fn why_names_step_and_error_once() {
     for text in ["It has failed.", "Pay has failed with card declined."] {
         let api = FakeApi::start().await;
         let reason = json!({ "kind": "failing", "severity": "attention", "text": text, "name": "Pay", "error": "card declined" });
-        api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": text, "waiting": true, "severity": "attention", "reasons": [reason] }));
+        api.respond(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": text, "waiting": true, "severity": "attention", "reasons": [reason] }));
         let why = typed(&api, &["instance", "why", "a"]).await.results;
         assert_eq!(
             ["Pay", "card declined"].map(|it| why.matches(it).count()),
@@ -233,7 +233,7 @@ async fn why_names_step_and_error_once() {
 async fn why_lists_other_failures_and_prints_inputs_as_json() {
     let step = |input: &str, failure: &str| json!({ "instanceId": "b:2", "index": 2, "number": 1, "kind": "activity", "name": "Rate", "attempts": 1, "input": input, "failure": failure });
     let api = FakeApi::start().await;
-    api.answer(200, json!({
+    api.respond(200, json!({
         "asOf": "2026-12-18T12:00:00Z", "summary": "", "waiting": false, "severity": "ok", "reasons": [],
         "failedStep": step("1", "no seats"), "otherFailedSteps": [step("\"`in`\"", "KeyError: INR")],
     }));
@@ -261,7 +261,7 @@ async fn why_sets_the_texts_of_users_apart_from_its_advice() {
         "text": text.plain(), "textParts": text, "advice": advice.plain(), "adviceParts": advice,
     });
     let api = FakeApi::start().await;
-    api.answer(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": "", "waiting": true, "severity": "ok", "reasons": [reason] }));
+    api.respond(200, json!({ "asOf": "2026-12-18T12:00:00Z", "summary": "", "waiting": true, "severity": "ok", "reasons": [reason] }));
     let why = typed(&api, &["instance", "why", "a"]).await.results;
     assert_eq!(
         Vec::from_iter(why.lines().map(str::trim)),
@@ -275,14 +275,14 @@ async fn why_sets_the_texts_of_users_apart_from_its_advice() {
 #[tokio::test]
 async fn the_time_of_an_activity_is_that_at_the_worker() {
     let api = FakeApi::start().await;
-    let mut page = answer_to("instance history order-1");
+    let mut page = response_to("instance history order-1");
     page["items"][0]["startedAt"] = json!("2026-12-18T12:00:00Z");
     page["items"][0]["timestamp"] = json!("2026-12-18T12:00:06Z");
-    api.answer(200, page.clone());
+    api.respond(200, page.clone());
     let text = typed(&api, &["instance", "history", "a"]).await.results;
     assert!(text.ends_with("Flow (execution time: 6000 ms)\n"), "{text}");
     page["items"][0]["redelivered"] = json!(true);
-    api.answer(200, page);
+    api.respond(200, page);
     let text = typed(&api, &["instance", "history", "a"]).await.results;
     assert!(text.ends_with("6000 ms) (may have run before)\n"), "{text}");
 }

@@ -18,7 +18,7 @@ pub(super) struct FakeApi {
 
 #[derive(Default)]
 struct Play {
-    answers: VecDeque<(StatusCode, Value)>,
+    responses: VecDeque<(StatusCode, Value)>,
     asked: Vec<String>,
 }
 
@@ -37,18 +37,18 @@ impl FakeApi {
     }
 
     /// Adds a response for the next request.
-    pub(super) fn answer(&self, status: u16, body: Value) {
+    pub(super) fn respond(&self, status: u16, body: Value) {
         let status = StatusCode::from_u16(status).expect("a status");
         self.play
             .lock()
             .expect("whole")
-            .answers
+            .responses
             .push_back((status, body));
     }
 
     /// Adds a response with status 429, after which the client should retry at once.
-    pub(super) fn answer_later(&self, body: Value) {
-        self.answer(StatusCode::TOO_MANY_REQUESTS.as_u16(), body);
+    pub(super) fn respond_retry_later(&self, body: Value) {
+        self.respond(StatusCode::TOO_MANY_REQUESTS.as_u16(), body);
     }
 
     /// Returns all requests so far: method, path and body.
@@ -65,10 +65,10 @@ impl FakeApi {
         let mut play = self.play.lock().expect("whole");
         play.asked
             .push(format!("{line} {body}").trim_end().to_owned());
-        let (status, answer) = play
-            .answers
+        let (status, response) = play
+            .responses
             .pop_front()
-            .expect("an answer for each request");
-        (status, [(header::RETRY_AFTER, "0")], Json(answer)).into_response()
+            .expect("a response for each request");
+        (status, [(header::RETRY_AFTER, "0")], Json(response)).into_response()
     }
 }

@@ -24,14 +24,14 @@ async fn each_start_and_end_is_printed_once_in_order() {
     let b = order("b", "2026-12-18T12:00:00Z", None);
     let old = order("old", "2026-12-18T11:59:52Z", None);
     let api = FakeApi::start().await;
-    api.answer(200, page("2026-12-18T11:59:58Z", json!([old])));
-    api.answer(200, page("2026-12-18T11:59:58Z", json!([])));
-    api.answer(200, page("2026-12-18T12:00:02Z", json!([old, a, b])));
-    api.answer(200, page("2026-12-18T12:00:02Z", json!([a])));
-    api.answer(200, page("2026-12-18T12:00:03Z", json!([a, b])));
-    api.answer(200, page("2026-12-18T12:00:03Z", json!([a])));
+    api.respond(200, page("2026-12-18T11:59:58Z", json!([old])));
+    api.respond(200, page("2026-12-18T11:59:58Z", json!([])));
+    api.respond(200, page("2026-12-18T12:00:02Z", json!([old, a, b])));
+    api.respond(200, page("2026-12-18T12:00:02Z", json!([a])));
+    api.respond(200, page("2026-12-18T12:00:03Z", json!([a, b])));
+    api.respond(200, page("2026-12-18T12:00:03Z", json!([a])));
     // An error of this kind ends the command.
-    api.answer(
+    api.respond(
         400,
         json!({ "error": { "code": "invalid_argument", "message": "enough" } }),
     );
@@ -64,8 +64,8 @@ async fn a_second_run_of_an_instance_that_has_not_ended_needs_consent() {
         ("Running", None, 5, 1),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, instance("a", status));
-        api.answer(200, json!({ "instanceId": "b" }));
+        api.respond(200, instance("a", status));
+        api.respond(200, json!({ "instanceId": "b" }));
         let ended = answered(&api, &["instance", "restart", "a"], answers).await;
         assert_eq!(
             (ended.code, api.asked().len()),

@@ -45,8 +45,8 @@ async fn the_wait_continues_while_activities_remain_or_cannot_be_counted() {
     incomplete["summary"]["incompleteBecause"] = json!("an index is being built");
     let api = FakeApi::start().await;
     for found in [with_receipts(), incomplete, counted(0, true)] {
-        api.answer(200, found.clone());
-        api.answer(200, found);
+        api.respond(200, found.clone());
+        api.respond(200, found);
     }
     let ended = typed(&api, &[&WAIT[..], &["--version", "1.0"]].concat()).await;
     assert_eq!((ended.code, api.asked().len()), (0, 6), "{ended:?}");
@@ -79,7 +79,7 @@ async fn only_a_whole_version_has_a_state() {
         (counted(0, false), "table", &["1.0 0+ 0+ - 1 unknown"]),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, found);
+        api.respond(200, found);
         let ended = typed(&api, &["instance", "versions", "-o", output]).await;
         let rows = ended.results.lines().skip(1);
         let rows = rows.filter(|it| !it.starts_with("The count is incomplete"));
@@ -92,14 +92,14 @@ async fn only_a_whole_version_has_a_state() {
 async fn only_two_complete_counts_in_a_row_end_the_wait() {
     let api = FakeApi::start().await;
     for (open, complete) in [(0, true), (2, true), (0, false), (0, false), (0, true)] {
-        api.answer(200, counted(open, complete));
+        api.respond(200, counted(open, complete));
     }
-    api.answer(
+    api.respond(
         503,
         json!({ "error": { "code": "unavailable", "message": "no majority" } }),
     );
-    api.answer(200, counted(0, true));
-    api.answer(200, counted(0, true));
+    api.respond(200, counted(0, true));
+    api.respond(200, counted(0, true));
     let ended = typed(
         &api,
         &[&WAIT[..], &["--name", "OrderFlow", "--version", "1.0"]].concat(),
@@ -123,10 +123,10 @@ async fn a_version_that_nothing_has_is_taken_for_a_mistake() {
         (&["--version=1.2"], Some(row("a", "Completed")), 0),
     ] {
         let api = FakeApi::start().await;
-        api.answer(200, counted(2, true));
-        api.answer(200, counted(2, true));
-        api.answer(200, page(&[], Some("p2")));
-        api.answer(200, page(stored.as_slice(), None));
+        api.respond(200, counted(2, true));
+        api.respond(200, counted(2, true));
+        api.respond(200, page(&[], Some("p2")));
+        api.respond(200, page(stored.as_slice(), None));
         let ended = typed(&api, &[&WAIT[..], flags].concat()).await;
         assert_eq!(ended.code, code, "{ended:?}");
     }

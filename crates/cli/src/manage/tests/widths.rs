@@ -15,8 +15,8 @@ const CAUSE: &str =
 #[tokio::test]
 async fn tables_fit_and_keep_their_ids_and_other_outputs_are_complete() {
     // These print facts, which are never cut.
-    for (line, answer, _) in looks().into_iter().filter(|it| !it.0.contains(" get ")) {
-        let mut answer = answer.to_string();
+    for (line, response, _) in looks().into_iter().filter(|it| !it.0.contains(" get ")) {
+        let mut response = response.to_string();
         let ids = [
             "order-1",
             "order-9",
@@ -35,11 +35,11 @@ async fn tables_fit_and_keep_their_ids_and_other_outputs_are_complete() {
             ("card declined", CAUSE),
             ("it runs", CAUSE),
         ]) {
-            answer = answer.replace(&format!(":\"{short}\""), &format!(":\"{long}\""));
+            response = response.replace(&format!(":\"{short}\""), &format!(":\"{long}\""));
         }
         let printed = async |output, width| {
             let api = FakeApi::start().await;
-            api.answer(200, serde_json::from_str(&answer).expect("JSON"));
+            api.respond(200, serde_json::from_str(&response).expect("JSON"));
             let words: Vec<&str> = line.split(' ').chain(["-o", output]).collect();
             run_in(&api, &words, |session| session.terminal.width = width)
                 .await

@@ -17,12 +17,12 @@ use crate::document::{Document, Fit};
 type Listed = (Found, Vec<Window>);
 
 pub(super) async fn execute(
-    place: &Place,
+    location: &Place,
     bucket: &BucketArgs,
     output: Output,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
-    let (all, name) = match place {
+    let (all, name) = match location {
         Place::Directory(dir) => {
             if let Err(error @ ManifestError::IsBucket) = Manifest::read(dir) {
                 return Err(Failure::mistyped(format!("{}: {error}", dir.display())));

@@ -44,7 +44,7 @@ pub enum BackupCommand {
         /// New or empty directory, or a bucket URL such as s3://BUCKET/PATH. A backup in a directory is readable only
         /// by you
         #[arg(value_name = "DIR|URL")]
-        place: Place,
+        location: Place,
 
         /// Rotate backups: write to a timestamped subdirectory, verify the new backup, then delete all but the newest N
         #[arg(long, value_name = "N")]
@@ -62,7 +62,7 @@ pub enum BackupCommand {
     List {
         /// Backup directory, or a bucket URL such as s3://BUCKET/PATH
         #[arg(value_name = "DIR|URL")]
-        place: Place,
+        location: Place,
 
         /// The bucket
         #[command(flatten)]
@@ -85,7 +85,7 @@ pub struct VerifyArgs {
     /// Backup directory, or a bucket URL such as s3://BUCKET/PATH. If it holds several backups from `backup create
     /// --keep`, the newest is used
     #[arg(value_name = "DIR|URL")]
-    pub place: Place,
+    pub location: Place,
 
     /// The backup in the bucket
     #[command(flatten)]
@@ -136,11 +136,11 @@ pub(super) async fn execute(
         BackupCommand::Status(target) => status::execute(&target, session).await,
         BackupCommand::Renew { timeout, target } => renew::execute(timeout, &target, session).await,
         BackupCommand::Create {
-            place,
+            location,
             keep,
             bucket,
             target,
-        } => match (place, keep) {
+        } => match (location, keep) {
             (Place::Directory(dir), None) => create::execute(&dir, &target, session).await,
             (Place::Directory(dir), Some(keep)) => {
                 add_to_series(&dir, keep, &target, session).await
@@ -150,16 +150,16 @@ pub(super) async fn execute(
             }
         },
         BackupCommand::List {
-            place,
+            location,
             bucket,
             output,
-        } => list::execute(&place, &bucket, output, session).await,
+        } => list::execute(&location, &bucket, output, session).await,
         BackupCommand::Verify(VerifyArgs {
-            place,
+            location,
             choice,
             output,
         }) => {
-            let Place::Directory(dir) = place else {
+            let Place::Directory(dir) = location else {
                 return Err(Failure::failed(
                     "only the server's binary can verify a backup in a bucket",
                 ));

@@ -148,8 +148,8 @@ async fn backups_in_a_directory_are_listed_by_their_paths() {
     std::fs::create_dir(dir.path().join("2026-12-19T12-00-00Z")).expect("created");
     let backup = format!("{series}/2026-12-18T12-00-00Z");
     let at = "2023-11-14T22:13:20.000Z";
-    for place in [series, &format!("file://{series}"), &backup] {
-        let ended = typed(&["backup", "list", place]).await;
+    for location in [series, &format!("file://{series}"), &backup] {
+        let ended = typed(&["backup", "list", location]).await;
         let rows = ended
             .results
             .lines()
@@ -160,7 +160,7 @@ async fn backups_in_a_directory_are_listed_by_their_paths() {
             [backup.as_str(), "single", at, at],
             "{ended:?}"
         );
-        assert_eq!(ended.progress.contains("not finished"), place != backup);
+        assert_eq!(ended.progress.contains("not finished"), location != backup);
     }
     let ended = typed(&["backup", "list", &format!("{series}/missing")]).await;
     assert_eq!(ended.code(), 2, "{ended:?}");

@@ -56,7 +56,7 @@ fn is_chosen(name: &str) -> bool {
 
 scenarios! {
     orchestrations::activities_follow_each_other,
-    orchestrations::a_parent_hears_of_its_child_once,
+    orchestrations::a_parent_receives_the_result_of_its_child_once,
     orchestrations::a_failed_one_is_rewound,
     orchestrations::every_shape_comes_to_its_end,
     orchestrations::a_long_history_is_read_apart,

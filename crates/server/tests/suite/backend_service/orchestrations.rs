@@ -94,7 +94,7 @@ fn parent(turn: &Turn<'_>) -> Vec<OrchestratorAction> {
     }
 }
 
-pub(crate) async fn a_parent_hears_of_its_child_once(stage: &mut Stage) {
+pub(crate) async fn a_parent_receives_the_result_of_its_child_once(stage: &mut Stage) {
     let gate = Gate::closed();
     let registry = Registry::default()
         .orchestrator("parent", parent)

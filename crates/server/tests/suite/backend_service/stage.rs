@@ -209,9 +209,9 @@ pub(crate) async fn patiently<T, R>(call: impl Fn() -> R) -> T
 where
     R: Future<Output = Result<T, CallError>>,
 {
-    found("an answer", || async {
+    found("a response", || async {
         match call().await {
-            Ok(answer) => Some(answer),
+            Ok(response) => Some(response),
             Err(failure) if failure.is_transient() => None,
             Err(failure) => panic!("{failure}"),
         }
@@ -240,11 +240,11 @@ where
 /// Checks that a call was rejected with this code and a message that contains `part`.
 #[track_caller]
 pub(crate) fn check_rejected<T: Debug>(
-    answer: Result<T, CallError>,
+    response: Result<T, CallError>,
     code: longhaul_client::Code,
     part: &str,
 ) {
-    let failure = answer.expect_err("it is refused");
+    let failure = response.expect_err("it is rejected");
     assert_eq!(failure.code, code, "{failure}");
     assert!(failure.message.contains(part), "{part:?} in {failure}");
 }

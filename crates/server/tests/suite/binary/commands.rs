@@ -233,12 +233,12 @@ fn certificates_are_checked_with_the_configuration() {
         "n2=b",
     ];
     assert!(longhaul(&init).output().expect("runs").status.success());
-    let place = |node: &str, file: &str| cluster.join(node).join(file);
+    let path_of = |node: &str, file: &str| cluster.join(node).join(file);
     let check = |key: &Path| {
         let files = [
-            ("certificate", place("n1", "node.pem")),
+            ("certificate", path_of("n1", "node.pem")),
             ("key", key.to_owned()),
-            ("authorities", place("n1", "nodes.pem")),
+            ("authorities", path_of("n1", "nodes.pem")),
             ("name", "nodes.longhaul".into()),
         ];
         let files = files.map(|(field, file)| format!("{field}={}", path_text(&file)));
@@ -246,13 +246,13 @@ fn certificates_are_checked_with_the_configuration() {
         command.env("LONGHAUL_CLUSTER__TLS", files.join(","));
         command
     };
-    let output = check(&place("n1", "node.key")).output().expect("runs");
+    let output = check(&path_of("n1", "node.key")).output().expect("runs");
     assert!(output.status.success(), "{output:?}");
     check_fails(
         check(Path::new("/nowhere/node.key")),
         &["cluster.tls (LONGHAUL_CLUSTER__TLS)", "/nowhere/node.key"],
     );
-    check_fails(check(&place("n2", "node.key")), &["cluster.tls"]);
+    check_fails(check(&path_of("n2", "node.key")), &["cluster.tls"]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A separate file system, in an image that is mounted.
 struct Disk {
-    place: TempDir,
+    dir: TempDir,
     mounted: PathBuf,
 }
 
@@ -41,15 +41,15 @@ impl Disk {
         if !geteuid().is_root() {
             return Err("only root may mount images".to_owned());
         }
-        let place = TempDir::new().map_err(|error| error.to_string())?;
-        let (image, mounted) = (place.path().join("image"), place.path().join("disk"));
+        let dir = TempDir::new().map_err(|error| error.to_string())?;
+        let (image, mounted) = (dir.path().join("image"), dir.path().join("disk"));
         let file = File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES));
         file.and_then(|()| std::fs::create_dir(&mounted))
             .map_err(|error| error.to_string())?;
         run(&format!("mkfs.{kind}"), &["-q", path_text(&image)])?;
         let (image, disk) = (path_text(&image), path_text(&mounted));
         run("mount", &["-o", "loop", "-t", kind, image, disk])?;
-        Ok(Self { place, mounted })
+        Ok(Self { dir, mounted })
     }
 
     fn ballast(&self) -> PathBuf {
@@ -80,7 +80,7 @@ impl Drop for Disk {
     fn drop(&mut self) {
         run("umount", &["-l", path_text(&self.mounted)]).expect("unmounted");
         assert!(
-            self.place.path().exists(),
+            self.dir.path().exists(),
             "deleted after the file system is unmounted"
         );
     }

@@ -26,8 +26,8 @@ async fn instances_of_a_deleted_hub_are_removed_and_no_others() {
         start_instance(&mut orders, id).await;
     }
     start_instance(&mut kept, 0).await;
-    let resident = || dev.metric("longhaul_partition_resident_instances{");
-    assert!(resident() > f64::from(ORDERS), "{}", resident());
+    let cached = || dev.metric("longhaul_partition_resident_instances{");
+    assert!(cached() > f64::from(ORDERS), "{}", cached());
     let created = |hub| dev.metric(&format!("longhaul_instances_created_total{{hub=\"{hub}\""));
     let deadline = Instant::now() + Duration::from_secs(60);
     while created("orders") < f64::from(ORDERS) || created("kept") < 1.0 {
@@ -38,8 +38,8 @@ async fn instances_of_a_deleted_hub_are_removed_and_no_others() {
     let deleted = orders.delete_task_hub(DeleteTaskHubRequest {}).await;
     deleted.expect("allowed in development");
     let deadline = Instant::now() + Duration::from_secs(30);
-    while resident() > 1.5 || created("orders") > 0.0 {
-        assert!(Instant::now() < deadline, "still {}", resident());
+    while cached() > 1.5 || created("orders") > 0.0 {
+        assert!(Instant::now() < deadline, "still {}", cached());
         tokio::task::yield_now().await;
     }
     assert!(created("kept") > 0.0);
@@ -47,8 +47,8 @@ async fn instances_of_a_deleted_hub_are_removed_and_no_others() {
         instance_id: "0".to_owned(),
         get_inputs_and_outputs: false,
     };
-    let answer = kept.get_instance(request).await.expect("an answer");
-    assert!(answer.into_inner().exists);
+    let response = kept.get_instance(request).await.expect("a response");
+    assert!(response.into_inner().exists);
     let (status, log) = dev.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{log}");
 }

@@ -24,7 +24,7 @@ async fn a_log_that_is_not_read_loses_counted_lines_and_blocks_no_call() {
             });
             futures::future::try_join_all(calls)
                 .await
-                .expect("answered");
+                .expect("a response");
         }
     };
     let timeout = std::time::Duration::from_secs(120);

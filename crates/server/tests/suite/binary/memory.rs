@@ -49,7 +49,7 @@ async fn ids(stub: &mut Stub) -> Vec<String> {
         ..InstanceQuery::default()
     };
     let request = QueryInstancesRequest { query: Some(query) };
-    let page = stub.query_instances(request).await.expect("answered");
+    let page = stub.query_instances(request).await.expect("a response");
     let found = page.into_inner().orchestration_state.into_iter();
     found.map(|state| state.instance_id).collect()
 }

@@ -137,7 +137,7 @@ impl Planted {
             self.rejected(&format!("bearer {number}"), secret, LIST, header, "");
         }
         let new = |number: u8| NewKey::from_random([number; 40]).text;
-        let places = [
+        let locations = [
             ("Basic", LIST, "authorization: Basic SECRET\r\n", ""),
             (
                 "two headers",
@@ -189,7 +189,7 @@ impl Planted {
                 "",
             ),
         ];
-        for (number, (what, line, headers, body)) in (20..).zip(places) {
+        for (number, (what, line, headers, body)) in (20..).zip(locations) {
             self.rejected(what, &new(number), line, headers, body);
         }
     }
@@ -409,13 +409,13 @@ fn secrets_appear_nowhere() {
     waiting.wait().expect("it ends");
     assert!(seen["log"].contains("longhaul::audit") && seen["log"].contains("TRACE"));
     let mut found = Vec::new();
-    for (place, text) in &seen {
+    for (location, text) in &seen {
         for (what, secret) in &planted.secrets {
             if let Some(at) = text.find(secret) {
                 let line = text[..at].rfind('\n').map_or(0, |end| end + 1);
                 let end = text[at..].find('\n').map_or(text.len(), |end| at + end);
                 let line = text[line..end].chars().take(400).collect::<String>();
-                found.push(format!("{place}: {what}: {line}"));
+                found.push(format!("{location}: {what}: {line}"));
             }
         }
     }

@@ -49,7 +49,7 @@ async fn next(stream: &mut Streaming<WorkItem>) -> WorkItem {
         .expect("a stream of work items never ends well")
 }
 
-async fn answer_turn(stub: &mut Stub, item: &WorkItem, action: OrchestratorActionType) {
+async fn complete_turn(stub: &mut Stub, item: &WorkItem, action: OrchestratorActionType) {
     let response = OrchestratorResponse {
         instance_id: "a".to_owned(),
         completion_token: item.completion_token.clone(),
@@ -88,7 +88,7 @@ async fn run_orchestration(stub: &mut Stub, (of_start, of_activity): (&str, &str
         parent_trace_context: Some(context(of_activity)),
         ..ScheduleTaskAction::default()
     });
-    answer_turn(stub, &turn, schedule).await;
+    complete_turn(stub, &turn, schedule).await;
 
     let item = next(&mut stream).await;
     let Some(Request::ActivityRequest(activity)) = &item.request else {
@@ -114,7 +114,7 @@ async fn run_orchestration(stub: &mut Stub, (of_start, of_activity): (&str, &str
         orchestration_status: OrchestrationStatus::Completed.into(),
         ..CompleteOrchestrationAction::default()
     });
-    answer_turn(stub, &turn, complete).await;
+    complete_turn(stub, &turn, complete).await;
 }
 
 fn links(span: &Span) -> Vec<String> {
@@ -195,10 +195,14 @@ async fn an_unsampled_orchestration_causes_no_spans() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn collector_that_never_answers_does_not_keep_the_node_from_ending() {
+async fn collector_that_never_responds_does_not_keep_the_node_from_ending() {
     let collector = Collector::start(Manner::Hangs).await;
     let dev = traced(&collector.url);
-    dev.stub("default").await.hello(()).await.expect("answered");
+    dev.stub("default")
+        .await
+        .hello(())
+        .await
+        .expect("a response");
     let asked = Instant::now();
     let (status, log) = dev.stop(Signal::TERM);
     assert!(asked.elapsed() < Duration::from_secs(10));
@@ -216,7 +220,7 @@ async fn spans_that_no_collector_accepts_are_counted_and_logged_once() {
     let dropped = || dev.metric("longhaul_trace_spans_dropped_total{reason=\"export\"}");
     for _ in 0..2 {
         let before = dropped();
-        stub.hello(()).await.expect("answered");
+        stub.hello(()).await.expect("a response");
         let deadline = Instant::now() + Duration::from_secs(30);
         while dropped() <= before {
             assert!(Instant::now() < deadline, "still {before}");
@@ -246,7 +250,11 @@ async fn traces_are_sent_over_http_and_with_tls() {
             ("OTEL_EXPORTER_OTLP_CERTIFICATE", path_text(&authority)),
             ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
         ]);
-        dev.stub("default").await.hello(()).await.expect("answered");
+        dev.stub("default")
+            .await
+            .hello(())
+            .await
+            .expect("a response");
         let (status, log) = dev.stop(Signal::TERM);
         assert_eq!(status.code(), Some(0), "{log}");
         let spans = collector.spans();
@@ -274,7 +282,11 @@ async fn invalid_shared_variables_do_not_prevent_a_start() {
         ),
     ] {
         let dev = with_variables(variables);
-        dev.stub("default").await.hello(()).await.expect("answered");
+        dev.stub("default")
+            .await
+            .hello(())
+            .await
+            .expect("a response");
         let (status, log) = dev.stop(Signal::TERM);
         assert_eq!(status.code(), Some(0), "{log}");
         assert!(log.contains(told), "{variables:?}: {log}");

@@ -106,7 +106,7 @@ impl Guarded {
             "application/json".parse().expect("a header"),
         );
         sent.extend(headers);
-        let response = requests.send_request(request).await.expect("an answer");
+        let response = requests.send_request(request).await.expect("a response");
         let (head, body) = response.into_parts();
         let is_endless = head
             .headers
@@ -172,9 +172,9 @@ impl Guarded {
 
     /// Sends a request with the admin key, and returns the body of its successful response.
     async fn as_admin(&self, method: Method, path: &str, body: Value) -> Value {
-        let (status, answer) = self.ask(Some(&self.admin), method, path, Some(body)).await;
-        assert!(status.is_success(), "{path}: {answer}");
-        answer
+        let (status, response) = self.ask(Some(&self.admin), method, path, Some(body)).await;
+        assert!(status.is_success(), "{path}: {response}");
+        response
     }
 
     /// Sends a request of a browser that has this cookie.
@@ -208,9 +208,9 @@ impl Guarded {
     async fn access_token(&self, assertion: &str) -> Option<String> {
         let form =
             format!("grant_type=client_credentials&client_id=a&client_assertion={assertion}");
-        let (head, answer) = self.form("/adfs/oauth2/token", &form).await;
+        let (head, response) = self.form("/adfs/oauth2/token", &form).await;
         assert_eq!(head.headers[header::CACHE_CONTROL], "no-store");
-        answer["access_token"].as_str().map(str::to_owned)
+        response["access_token"].as_str().map(str::to_owned)
     }
 }
 

@@ -71,7 +71,7 @@ async fn send_text(
     let body = body.map(Bytes::from);
     let request = request.body(Full::new(body.unwrap_or_default()));
     let sent = requests.send_request(request.expect("valid"));
-    sent.await.expect("an answer")
+    sent.await.expect("a response")
 }
 
 async fn content(response: http::Response<Incoming>) -> (StatusCode, Value) {
@@ -84,9 +84,9 @@ async fn content(response: http::Response<Incoming>) -> (StatusCode, Value) {
 
 async fn get(node: &Server, path: &str) -> Value {
     let response = send(dashboard_port(node), Method::GET, path, &[], None).await;
-    let (status, answer) = content(response).await;
-    assert_eq!(status, StatusCode::OK, "{path}: {answer}");
-    answer
+    let (status, body) = content(response).await;
+    assert_eq!(status, StatusCode::OK, "{path}: {body}");
+    body
 }
 
 async fn post(node: &Server, path: &str, body: Value) -> (StatusCode, Value) {
@@ -95,18 +95,18 @@ async fn post(node: &Server, path: &str, body: Value) -> (StatusCode, Value) {
 }
 
 async fn done(node: &Server, path: &str, body: Value) -> Value {
-    let (status, answer) = post(node, path, body).await;
-    assert!(status.is_success(), "{path}: {status} {answer}");
-    answer
+    let (status, response) = post(node, path, body).await;
+    assert!(status.is_success(), "{path}: {status} {response}");
+    response
 }
 
 /// Repeats a request until `is_there` accepts the response.
 async fn until(node: &Server, path: &str, is_there: impl Fn(&Value) -> bool) -> Value {
     let asking = async {
         loop {
-            let answer = get(node, path).await;
-            if is_there(&answer) {
-                return answer;
+            let response = get(node, path).await;
+            if is_there(&response) {
+                return response;
             }
             tokio::task::yield_now().await;
         }
@@ -422,9 +422,9 @@ async fn pages_of_other_sites_change_nothing() {
             StatusCode::CREATED,
         ),
     ] {
-        let (status, answer) =
+        let (status, returned) =
             content(send(port, Method::POST, &path, headers, body()).await).await;
-        assert_eq!(status, expected, "{headers:?}: {answer}");
+        assert_eq!(status, expected, "{headers:?}: {returned}");
     }
     // Behind a proxy, a page that knows the cluster id counts as one of the same origin, because other pages cannot
     // read it.
@@ -436,9 +436,10 @@ async fn pages_of_other_sites_change_nothing() {
     ];
     let response = send(port, Method::POST, &path, &proxied, body()).await;
     assert_eq!(response.status(), StatusCode::CREATED);
-    let (_, answer) = content(send(port, Method::POST, &path, &proxied[..1], body()).await).await;
-    let hint = answer["error"]["hint"].as_str().unwrap_or_default();
-    assert!(hint.contains("dashboard.hosts"), "{answer}");
+    let (_, rejection) =
+        content(send(port, Method::POST, &path, &proxied[..1], body()).await).await;
+    let hint = rejection["error"]["hint"].as_str().unwrap_or_default();
+    assert!(hint.contains("dashboard.hosts"), "{rejection}");
 
     let reading = [("host", "rebound.example")];
     let response = send(port, Method::GET, &path, &reading, None).await;
@@ -553,10 +554,10 @@ async fn every_route_returns_its_resource() {
         ("/api/v1/cluster", "/partitions/0/voters/0"),
         ("/openapi.json", "/paths"),
     ] {
-        let answer = get(&node, path).await;
+        let body = get(&node, path).await;
         assert!(
-            answer.pointer(pointer).is_some(),
-            "{pointer} in {path}: {answer}"
+            body.pointer(pointer).is_some(),
+            "{pointer} in {path}: {body}"
         );
     }
     let connect = get(&node, "/api/v1/connect?hub=default&host=example.org").await;
@@ -566,9 +567,9 @@ async fn every_route_returns_its_resource() {
     assert_eq!(connect["connectionString"], expected);
     let port = dashboard_port(&node);
     for path in ["/api/v1/nothing", "/api/v1/hubs/nobodys/workers"] {
-        let (status, answer) = content(send(port, Method::GET, path, &[], None).await).await;
+        let (status, body) = content(send(port, Method::GET, path, &[], None).await).await;
         assert_eq!(status, StatusCode::NOT_FOUND, "{path}");
-        assert_eq!(answer["error"]["code"], "not_found", "{path}");
+        assert_eq!(body["error"]["code"], "not_found", "{path}");
     }
     worker.stop().await;
     node.stop().await;
@@ -592,9 +593,9 @@ async fn tools_of_azure_find_their_routes() {
         assert!(response.status().is_success(), "{path}");
         let path = format!("{base}/orchestrations/query");
         let response = send(port, Method::POST, &path, &headers, Some(json!({}))).await;
-        let (status, answer) = content(response).await;
-        assert_eq!(status, StatusCode::OK, "{path}: {answer}");
-        assert!(answer.to_string().contains("\"a\""), "{path}: {answer}");
+        let (status, body) = content(response).await;
+        assert_eq!(status, StatusCode::OK, "{path}: {body}");
+        assert!(body.to_string().contains("\"a\""), "{path}: {body}");
     }
     node.stop().await;
 }
@@ -620,9 +621,9 @@ async fn instance_ids_can_equal_names_of_routes() {
     let port = dashboard_port(&node);
     for id in ids {
         let path = format!("/v1/taskhubs/orchestrations/{id}");
-        let (status, answer) = content(send(port, Method::GET, &path, &[], None).await).await;
-        assert_eq!(status, StatusCode::OK, "{path}: {answer}");
-        assert!(answer.to_string().contains(id), "{path}: {answer}");
+        let (status, body) = content(send(port, Method::GET, &path, &[], None).await).await;
+        assert_eq!(status, StatusCode::OK, "{path}: {body}");
+        assert!(body.to_string().contains(id), "{path}: {body}");
     }
     node.stop().await;
 }

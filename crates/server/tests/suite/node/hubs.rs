@@ -63,8 +63,8 @@ async fn exists(stub: &mut Stub, id: &str) -> bool {
         instance_id: id.to_owned(),
         get_inputs_and_outputs: false,
     };
-    let answer = stub.get_instance(request).await.expect("an answer");
-    answer.into_inner().exists
+    let response = stub.get_instance(request).await.expect("a response");
+    response.into_inner().exists
 }
 
 fn names(node: &Server) -> Vec<String> {
@@ -73,7 +73,7 @@ fn names(node: &Server) -> Vec<String> {
 
 #[track_caller]
 fn check_rejected(outcome: Result<impl std::fmt::Debug, Status>, code: Code, parts: &[&str]) {
-    let status = outcome.expect_err("refused");
+    let status = outcome.expect_err("rejected");
     assert_eq!(status.code(), code, "{status}");
     for part in parts {
         assert!(status.message().contains(part), "{part:?} in {status}");
@@ -105,8 +105,8 @@ async fn hubs_are_created_and_deleted_for_good() {
         instance_id: "b".to_owned(),
         get_inputs_and_outputs: false,
     };
-    let answer = orders.get_instance(request).await;
-    check_rejected(answer, Code::NotFound, &["Task hub not found: Orders"]);
+    let response = orders.get_instance(request).await;
+    check_rejected(response, Code::NotFound, &["Task hub not found: Orders"]);
     let mut default = stub(&node, "default").await;
     default.hello(()).await.expect("others stay");
     node.stop().await;
@@ -150,7 +150,7 @@ async fn worker_streams_and_parked_callers_end_with_their_hub() {
         }));
         assert!(poll!(&mut parked).is_pending());
         // The calls of one connection are accepted in order. Once a later call has returned, this one is waiting.
-        orders.hello(()).await.expect("an answer");
+        orders.hello(()).await.expect("a response");
         assert!(poll!(&mut parked).is_pending());
 
         match recreate {
@@ -194,13 +194,13 @@ async fn an_extended_session_ends_with_its_hub() {
             break (item.completion_token, turn);
         }
     };
-    let answer = CompleteOrchestrationWorkItemRequest {
+    let completion = CompleteOrchestrationWorkItemRequest {
         completion_token: token,
         runtime_status: OrchestrationStatus::Running.into(),
         new_history: turn.new_events,
         ..CompleteOrchestrationWorkItemRequest::default()
     };
-    let kept = client.complete_orchestration_work_item_with_extended_session(answer);
+    let kept = client.complete_orchestration_work_item_with_extended_session(completion);
     let mut kept = kept.await.expect("committed").into_inner();
     let told = kept
         .message()

@@ -55,7 +55,7 @@ pub(crate) async fn typed(words: Vec<String>) -> u8 {
 /// Checks that the cluster is healthy. Ignores a nearly full disk of the machine that runs the tests.
 async fn check_healthy(node: &Server) {
     let mut admin = AdminClient::new(channel(node).await);
-    let report = admin.health(HealthRequest {}).await.expect("answered");
+    let report = admin.health(HealthRequest {}).await.expect("a response");
     let findings = report.into_inner().findings;
     let wrong: Vec<_> = findings
         .iter()
@@ -129,7 +129,7 @@ pub(crate) async fn start_orchestration(client: &Client, name: &str, id: &str) {
 async fn output_of(client: &Client, id: &str) -> Option<String> {
     let ended = timeout(TIMEOUT, client.wait_for_completion(id, Detail::Payloads)).await;
     let ended = ended.unwrap_or_else(|_| panic!("{id} does not end"));
-    let state = ended.expect("answered").expect("it exists");
+    let state = ended.expect("a response").expect("it exists");
     assert_eq!(
         state.orchestration_status(),
         OrchestrationStatus::Completed,
@@ -208,7 +208,7 @@ async fn a_cluster_restored_from_a_backup_under_load_continues() {
     let pending = other
         .get("pending", Detail::Payloads)
         .await
-        .expect("answered");
+        .expect("a response");
     assert_eq!(
         pending.expect("kept").orchestration_status(),
         OrchestrationStatus::Pending

@@ -98,7 +98,7 @@ async fn check_one_cluster(nodes: Vec<Server>) {
     let cluster = admin
         .get_cluster(GetClusterRequest {})
         .await
-        .expect("answered");
+        .expect("a response");
     assert_eq!(cluster.get_ref().partitions[0].voters.len(), 3);
     for node in &nodes {
         let client = connect_to(node, "default").await;
@@ -143,7 +143,7 @@ async fn a_restored_node_does_not_start_beside_a_cluster_with_other_data() {
     }
     let first = machines.try_start(0).await.expect("starts");
     for _ in 0..2 {
-        let rejected = machines.try_start(1).await.err().expect("refused");
+        let rejected = machines.try_start(1).await.err().expect("rejected");
         assert!(
             format!("{rejected:#}").contains("n1 belongs to cluster"),
             "{rejected:#}"
@@ -205,13 +205,13 @@ async fn a_backup_is_restored_with_another_number_of_partitions() {
     let cluster = admin
         .get_cluster(GetClusterRequest {})
         .await
-        .expect("answered");
+        .expect("a response");
     assert_eq!(cluster.get_ref().partition_count, 8);
     let found = connect_to(&node, "default")
         .await
         .get("payment", Detail::Payloads)
         .await;
-    assert!(found.expect("answered").is_some());
+    assert!(found.expect("a response").is_some());
     drop(admin);
     node.stop().await;
 }

@@ -113,7 +113,7 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
     let keda = Keda::connect(&node, &[("workItemType", "Orchestration")]).await;
     let activities = Keda::connect(&node, &[("workItemType", "Activity")]).await;
     let others = Keda::connect(&node, &[("name", "Refund")]).await;
-    assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
+    assert_eq!(keda.poll().await.expect("a response"), (2.0, 0.0, false));
     let mut stream = keda.stream().await.expect("opened");
     assert_eq!(next(&mut stream).await.expect("open"), Some(false));
     let mut client = keda.client.clone();
@@ -131,22 +131,22 @@ async fn workers_are_wanted_from_the_first_work_item_to_the_last() {
     );
     begin(&orders, "2").await;
     begin(&orders, "3").await;
-    assert_eq!(keda.poll().await.expect("answered"), (2.0, 3.0, true));
-    assert_eq!(activities.poll().await.expect("answered").1, 0.0);
-    assert_eq!(others.poll().await.expect("answered").1, 0.0);
+    assert_eq!(keda.poll().await.expect("a response"), (2.0, 3.0, true));
+    assert_eq!(activities.poll().await.expect("a response").1, 0.0);
+    assert_eq!(others.poll().await.expect("a response").1, 0.0);
 
     let worker = complete(&orders, 3).await;
     // The work of the last seconds keeps the workers that took it.
     let named = Keda::connect(&node, &[("name", "order")]).await;
     for keda in [&keda, &named] {
-        let (_, value, is_active) = keda.poll().await.expect("answered");
+        let (_, value, is_active) = keda.poll().await.expect("a response");
         assert!(value >= 1.0 && is_active, "{value}");
     }
     for keda in [&activities, &others] {
-        assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
+        assert_eq!(keda.poll().await.expect("a response"), (2.0, 0.0, false));
     }
     assert_eq!(next(&mut stream).await.expect("open"), Some(false));
-    assert_eq!(keda.poll().await.expect("answered"), (2.0, 0.0, false));
+    assert_eq!(keda.poll().await.expect("a response"), (2.0, 0.0, false));
     drop(worker);
     node.stop().await;
     // KEDA connects again soon after an end without an error.
@@ -215,7 +215,7 @@ async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
+async fn every_node_of_a_cluster_responds_for_the_whole_task_hub() {
     const INSTANCES: usize = 12;
     let dirs = [new_dir(), new_dir(), new_dir()];
     let nodes = start_cluster(&dirs).await;
@@ -239,18 +239,18 @@ async fn every_node_of_a_cluster_answers_for_the_whole_task_hub() {
         begin(&orders, &id.to_string()).await;
     }
     for keda in &triggers {
-        let found = keda.poll().await.expect("answered");
+        let found = keda.poll().await.expect("a response");
         assert_eq!(found, (2.0, 12.0, true));
     }
     let worker = complete(&orders, INSTANCES).await;
     for keda in &triggers {
-        let (_, value, is_active) = keda.poll().await.expect("answered");
+        let (_, value, is_active) = keda.poll().await.expect("a response");
         assert!(value >= 1.0 && is_active, "{value}");
     }
     drop(worker);
     for (keda, stream) in triggers.iter().zip(&mut streams) {
         assert_eq!(next(stream).await.expect("open"), Some(false));
-        let found = keda.poll().await.expect("answered");
+        let found = keda.poll().await.expect("a response");
         assert_eq!(found, (2.0, 0.0, false));
     }
     futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
@@ -276,15 +276,15 @@ async fn a_trigger_for_a_version_sees_only_that_version_on_every_node() {
     assert_eq!(next(&mut stream).await.expect("open"), Some(true));
     for node in &nodes {
         let new = Keda::connect(node, &[("version", "2.0")]).await;
-        assert_eq!(new.poll().await.expect("answered"), (2.0, 12.0, true));
+        assert_eq!(new.poll().await.expect("a response"), (2.0, 12.0, true));
     }
-    assert_eq!(old.poll().await.expect("answered"), (2.0, 2.0, true));
-    assert_eq!(plain.poll().await.expect("answered"), (2.0, 1.0, true));
+    assert_eq!(old.poll().await.expect("a response"), (2.0, 2.0, true));
+    assert_eq!(plain.poll().await.expect("a response"), (2.0, 1.0, true));
 
     // Recently finished work also counts only for its own version.
     let worker = complete(&orders, 15).await;
-    assert!(old.poll().await.expect("answered").2);
-    assert_eq!(idle.poll().await.expect("answered"), (2.0, 0.0, false));
+    assert!(old.poll().await.expect("a response").2);
+    assert_eq!(idle.poll().await.expect("a response"), (2.0, 0.0, false));
     drop(worker);
     futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
 }

@@ -20,7 +20,7 @@ async fn node_serves_sdks_probes_and_tools() {
         .await
         .hello()
         .await
-        .expect("an answer");
+        .expect("a response");
 
     let grpc_port = node.ports().grpc.port;
     for version in [Http::One, Http::Two] {
@@ -83,12 +83,12 @@ macro_rules! list_services {
             host: String::new(),
             message_request: Some(MessageRequest::ListServices(String::new())),
         };
-        let answers = client
+        let responses = client
             .server_reflection_info(futures::stream::iter([request]))
             .await;
-        let answer = answers.expect("an answer").into_inner().message().await;
-        match answer
-            .expect("an answer")
+        let response = responses.expect("a response").into_inner().message().await;
+        match response
+            .expect("a response")
             .expect("one for one")
             .message_response
         {
@@ -141,6 +141,6 @@ async fn two_nodes_run_in_one_process() {
         .await
         .hello()
         .await
-        .expect("an answer");
+        .expect("a response");
     other.stop().await;
 }

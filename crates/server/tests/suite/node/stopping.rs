@@ -118,7 +118,7 @@ async fn workers_may_finish_what_they_hold() {
         .await
         .get_instance(request)
         .await
-        .expect("an answer")
+        .expect("a response")
         .into_inner();
     let state = state.orchestration_state.expect("it is still there");
     assert_eq!(state.orchestration_status(), OrchestrationStatus::Completed);
@@ -161,7 +161,7 @@ async fn idle_workers_and_parked_callers_are_sent_elsewhere() {
     assert!(poll!(&mut parked).is_pending());
     // The calls of one connection are accepted in order. Once a later call has returned, this one is waiting.
     let hello = stub.hello(()).await;
-    hello.expect("an answer");
+    hello.expect("a response");
     assert!(poll!(&mut parked).is_pending());
     node.stop().await;
     let end = next(&mut stream).await.expect_err("the node has stopped");
@@ -175,7 +175,7 @@ async fn stopped_node_leaves_nothing_in_use() {
     let dir = new_dir();
     let node = start_in(&dir).await;
     let client = connect_to(&node, "default").await;
-    client.hello().await.expect("an answer");
+    client.hello().await.expect("a response");
     let ports = node.ports().clone();
     node.stop().await;
     let http = [ports.dashboard, ports.metrics].map(|address| address.expect("it was on").port);

@@ -72,7 +72,7 @@ pub(crate) async fn channel(node: &Server) -> Channel {
 /// Returns the texts of the node's health findings of one kind.
 pub(crate) async fn findings(node: &Server, kind: &str) -> Vec<String> {
     let mut admin = AdminClient::new(channel(node).await);
-    let report = admin.health(HealthRequest {}).await.expect("answered");
+    let report = admin.health(HealthRequest {}).await.expect("a response");
     let findings = report.into_inner().findings.into_iter();
     findings
         .filter(|it| it.kind == kind)
@@ -116,7 +116,7 @@ pub(crate) async fn get(port: u16, version: Http, path: &str) -> (StatusCode, St
             requests.send_request(request).await
         }
     };
-    let (head, body) = response.expect("an answer").into_parts();
+    let (head, body) = response.expect("a response").into_parts();
     let body = body.collect().await.expect("whole").to_bytes();
     (head.status, String::from_utf8(body.to_vec()).expect("text"))
 }

@@ -78,7 +78,7 @@ async fn every_way_to_end_or_replace_an_instance_names_the_person() {
             .await
     };
     let post = async |path: &str, body: Value| {
-        let (status, answer) = node
+        let (status, response) = node
             .ask(
                 Some(&ann),
                 Method::POST,
@@ -86,7 +86,7 @@ async fn every_way_to_end_or_replace_an_instance_names_the_person() {
                 Some(body),
             )
             .await;
-        assert!(status.is_success(), "{path}: {answer}");
+        assert!(status.is_success(), "{path}: {response}");
     };
 
     client

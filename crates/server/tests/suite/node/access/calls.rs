@@ -151,7 +151,7 @@ async fn http_routes_are_open_to_the_roles_in_the_table() {
                 headers.insert("x-taskhub", hub.parse().expect("a header"));
                 let method: Method = method.parse().expect("a method");
                 let body = (method != Method::GET).then(|| json!({}));
-                let (head, answer) = node.send(method, &path, headers, body).await;
+                let (head, response) = node.send(method, &path, headers, body).await;
                 let rejected = [StatusCode::FORBIDDEN, StatusCode::UNAUTHORIZED];
                 let is_sign_in = route.contains("oauth2")
                     || *route == "/identity/token"
@@ -159,7 +159,7 @@ async fn http_routes_are_open_to_the_roles_in_the_table() {
                 let may = is_sign_in || !rejected.contains(&head.status);
                 if may != expected.iter().any(|it| it == role.name()) {
                     wrong.push(format!(
-                        "{route} by {role} in {hub}: {} {answer}",
+                        "{route} by {role} in {hub}: {} {response}",
                         head.status
                     ));
                 }

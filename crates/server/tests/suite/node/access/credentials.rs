@@ -18,7 +18,7 @@ async fn keys_count_until_they_are_revoked() {
     client.hello().await.expect("accepted");
     start_instance(&client, "a").await.expect("allowed");
     let other = node.client(&key, "billing").await;
-    let rejected = start_instance(&other, "a").await.expect_err("refused");
+    let rejected = start_instance(&other, "a").await.expect_err("rejected");
     assert_eq!(rejected.code, Code::PermissionDenied);
     let says = rejected.to_string();
     assert!(
@@ -72,8 +72,8 @@ async fn bad_credentials_are_rejected_even_if_none_is_needed() {
     let last = if changed.pop() == Some('A') { 'Q' } else { 'A' };
     changed.push(last);
     for bad in [&changed, "x", "lh_", "lt_abc", "a.b.c", &key[..54]] {
-        let (status, answer) = node.ask(Some(bad), Method::GET, OVERVIEW, None).await;
-        assert_eq!(status, StatusCode::UNAUTHORIZED, "{bad}: {answer}");
+        let (status, response) = node.ask(Some(bad), Method::GET, OVERVIEW, None).await;
+        assert_eq!(status, StatusCode::UNAUTHORIZED, "{bad}: {response}");
         let rejected = node
             .client(bad, "default")
             .await
@@ -85,8 +85,12 @@ async fn bad_credentials_are_rejected_even_if_none_is_needed() {
     for value in ["", "Basic YTpi", &key] {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", value.parse().expect("a header"));
-        let (head, answer) = node.send(Method::GET, OVERVIEW, headers, None).await;
-        assert_eq!(head.status, StatusCode::UNAUTHORIZED, "{value:?}: {answer}");
+        let (head, response) = node.send(Method::GET, OVERVIEW, headers, None).await;
+        assert_eq!(
+            head.status,
+            StatusCode::UNAUTHORIZED,
+            "{value:?}: {response}"
+        );
     }
 }
 
@@ -131,15 +135,15 @@ async fn azure_libraries_get_access_tokens_for_keys() {
         let path = "/identity/token?api-version=2019-08-01&resource=https%3A%2F%2Fdurabletask.io";
         node.send(Method::GET, path, headers, None).await
     };
-    let (head, answer) = ask(&key).await;
-    assert_eq!(head.status, StatusCode::OK, "{answer}");
-    assert_eq!(answer["resource"], "https://durabletask.io");
+    let (head, response) = ask(&key).await;
+    assert_eq!(head.status, StatusCode::OK, "{response}");
+    assert_eq!(response["resource"], "https://durabletask.io");
     assert!(
-        answer["expires_on"]
+        response["expires_on"]
             .as_str()
             .is_some_and(|it| it.parse::<u64>().is_ok())
     );
-    let token = answer["access_token"].as_str().expect("a token");
+    let token = response["access_token"].as_str().expect("a token");
     node.client(token, "default")
         .await
         .hello()
@@ -211,27 +215,27 @@ async fn tokens_of_issuers_get_the_roles_of_their_grants() {
     }
 
     // The token endpoint exchanges it for one of this cluster.
-    let (head, answer) = node
+    let (head, response) = node
         .form(
             "/adfs/oauth2/v2.0/token",
             &format!("grant_type=client_credentials&client_id=a&client_assertion={token}"),
         )
         .await;
-    assert_eq!(head.status, StatusCode::OK, "{answer}");
-    let token = answer["access_token"].as_str().expect("a token");
+    assert_eq!(head.status, StatusCode::OK, "{response}");
+    let token = response["access_token"].as_str().expect("a token");
     node.client(token, "orders")
         .await
         .hello()
         .await
         .expect("accepted");
-    let (head, answer) = node
+    let (head, response) = node
         .form(
             "/adfs/oauth2/token",
             "grant_type=client_credentials&client_secret=x",
         )
         .await;
     assert_eq!(
-        (head.status, &answer["error"]),
+        (head.status, &response["error"]),
         (StatusCode::UNAUTHORIZED, &json!("invalid_client"))
     );
 }

@@ -119,7 +119,7 @@ async fn a_batch_job_ends_with_the_rights_of_its_creator() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_do_not_depend_on_other_task_hubs() {
+async fn responses_do_not_depend_on_other_task_hubs() {
     for is_dynamic in [false, true] {
         let node = Guarded::start(|config| config.hubs.dynamic = is_dynamic).await;
         for name in ["orders", "merger"] {
@@ -130,7 +130,7 @@ async fn answers_do_not_depend_on_other_task_hubs() {
             hub_names(&node).await,
             node.key("shop", "reader", &["orders*"], None).await,
         );
-        let answers = async |hub: &str| {
+        let responses = async |hub: &str| {
             let mut headers = one_header("x-taskhub", hub);
             headers.extend(one_header("authorization", &format!("Bearer {key}")));
             let (head, ping) = node
@@ -151,9 +151,9 @@ async fn answers_do_not_depend_on_other_task_hubs() {
             let calls = calls.map(|call| call.map_err(|error| error.to_string()));
             format!("{} {ping} {get:?} {calls:?}", head.status).replace(hub, "HUB")
         };
-        assert_eq!(answers("merger").await, answers("payroll").await);
+        assert_eq!(responses("merger").await, responses("payroll").await);
         assert_eq!(hub_names(&node).await, before);
-        let own = answers("orders-test").await;
+        let own = responses("orders-test").await;
         assert!(!own.contains("merger"), "{own}");
     }
 }

@@ -66,12 +66,12 @@ impl Issuer {
         let jwks = move |headers: HeaderMap| {
             let accepted = headers.get("accept").and_then(|it| it.to_str().ok());
             let is_accepted = accepted.is_none_or(|it| it.contains("application/jwk-set+json"));
-            let answer = match down.load(Ordering::Relaxed) {
+            let response = match down.load(Ordering::Relaxed) {
                 true => StatusCode::SERVICE_UNAVAILABLE.into_response(),
                 false if !is_accepted => StatusCode::NOT_ACCEPTABLE.into_response(),
                 false => set(&keys.lock().expect("whole")),
             };
-            async { answer }
+            async { response }
         };
         let discovery = json!({
             "issuer": url, "jwks_uri": format!("{url}/keys"), "authorization_endpoint": format!("{url}/authorize"),

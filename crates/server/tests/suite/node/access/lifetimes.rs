@@ -102,10 +102,10 @@ async fn a_copy_of_the_cookie_ends_with_the_sign_out() {
     };
     let cookie = node.session(&node.admin).await.expect("signed in");
     assert_eq!(status(&cookie).await, StatusCode::OK);
-    let (head, answer) = node
+    let (head, response) = node
         .browse(&cookie, Method::DELETE, "/api/v1/session")
         .await;
-    assert_eq!(head.status, StatusCode::NO_CONTENT, "{answer}");
+    assert_eq!(head.status, StatusCode::NO_CONTENT, "{response}");
     assert_eq!(status(&cookie).await, StatusCode::UNAUTHORIZED);
     assert_eq!(
         status(&node.session(&node.admin).await.expect("signed in")).await,

@@ -69,13 +69,13 @@ async fn the_work_of_an_expired_key_goes_to_others_once_its_result_is_rejected()
     }
     let (worker, stream, (instance_id, completion_token)) = workers.pop().expect("two workers");
     until(async || worker.hello().await.err()).await;
-    let answer = OrchestratorResponse {
+    let completion = OrchestratorResponse {
         instance_id,
         completion_token,
         ..OrchestratorResponse::default()
     };
     let rejected = worker
-        .complete_orchestration(answer)
+        .complete_orchestration(completion)
         .await
         .expect_err("expired");
     assert_eq!(rejected.code, Code::Unauthenticated, "{rejected}");
@@ -117,13 +117,13 @@ impl Renewed {
         let turn = next_turn(&mut stream).await.expect("a turn");
         clients[1].hello().await.expect("renews the stream");
         until(async || clients[token].hello().await.err()).await;
-        let answer = OrchestratorResponse {
+        let completion = OrchestratorResponse {
             instance_id: turn.0.clone(),
             completion_token: turn.1.clone(),
             ..OrchestratorResponse::default()
         };
-        let answered = clients[token].complete_orchestration(answer).await;
-        assert_eq!(answered.expect_err("expired").code, Code::Unauthenticated);
+        let completed = clients[token].complete_orchestration(completion).await;
+        assert_eq!(completed.expect_err("expired").code, Code::Unauthenticated);
         until(async || clients[1].hello().await.err()).await;
         Self { node, stream, turn }
     }

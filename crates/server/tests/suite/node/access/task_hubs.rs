@@ -147,7 +147,7 @@ async fn a_maintainer_sets_limits_in_its_own_task_hub_only() {
         (&team, "cluster/nodes/1/state", StatusCode::FORBIDDEN),
     ] {
         let (path, limit) = (format!("/api/v1/{path}"), json!({ "concurrency": 5 }));
-        let (found, answer) = node.ask(Some(key), Method::POST, &path, Some(limit)).await;
-        assert_eq!(found, status, "{path}: {answer}");
+        let (found, response) = node.ask(Some(key), Method::POST, &path, Some(limit)).await;
+        assert_eq!(found, status, "{path}: {response}");
     }
 }

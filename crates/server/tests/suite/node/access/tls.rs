@@ -151,8 +151,8 @@ impl WithCertificates {
 
     async fn hello(&self, issuer: &Authority, client: CertificateParams) -> Result<(), Code> {
         let channel = self.connect(issuer, client).await?;
-        let answer = TaskHubSidecarServiceClient::new(channel).hello(()).await;
-        answer.map(drop).map_err(|status| status.code())
+        let response = TaskHubSidecarServiceClient::new(channel).hello(()).await;
+        response.map(drop).map_err(|status| status.code())
     }
 }
 
@@ -189,11 +189,11 @@ async fn certificates_prove_who_a_client_is() {
     request
         .metadata_mut()
         .insert("authorization", "Bearer wrong".parse().expect("a header"));
-    let answer = TaskHubSidecarServiceClient::new(channel)
+    let response = TaskHubSidecarServiceClient::new(channel)
         .hello(request)
         .await;
     assert_eq!(
-        answer.expect_err("a header wins").code(),
+        response.expect_err("a header wins").code(),
         Code::Unauthenticated
     );
 }

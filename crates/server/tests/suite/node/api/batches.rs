@@ -90,10 +90,13 @@ async fn oversized_requests_get_short_rejections() {
             "the limit is 8388608 bytes",
         ),
     ] {
-        let (status, answer) = post(&node, &format!("{HUB}/{path}"), body).await;
-        let answer = answer.to_string();
-        assert!(answer.len() < 2_000, "{says}: {} bytes", answer.len());
-        assert!(status == 400 && answer.contains(says), "{says}: {answer}");
+        let (status, response) = post(&node, &format!("{HUB}/{path}"), body).await;
+        let response = response.to_string();
+        assert!(response.len() < 2_000, "{says}: {} bytes", response.len());
+        assert!(
+            status == 400 && response.contains(says),
+            "{says}: {response}"
+        );
     }
 }
 

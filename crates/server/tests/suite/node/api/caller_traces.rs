@@ -18,9 +18,9 @@ async fn started(node: &Server, path: &str, trace: Option<&str>, body: Value) ->
         &headers,
         Some(body),
     );
-    let (status, answer) = content(response.await).await;
-    assert!(status.is_success(), "{path}: {status} {answer}");
-    let id = answer["instanceId"].as_str().or(answer.as_str());
+    let (status, returned) = content(response.await).await;
+    assert!(status.is_success(), "{path}: {status} {returned}");
+    let id = returned["instanceId"].as_str().or(returned.as_str());
     id.expect("an id").to_owned()
 }
 

@@ -20,8 +20,8 @@ async fn starts_and_events_keep_their_numbers() {
             format!(r#"{{{fields},"input":{INPUT}}}"#),
         );
         let sent = send_text(dashboard_port(&node), Method::POST, &path, &[], Some(body)).await;
-        let (status, answer) = content(sent).await;
-        assert!(status.is_success(), "{route}: {answer}");
+        let (status, response) = content(sent).await;
+        assert!(status.is_success(), "{route}: {response}");
     }
     let instance = get(&node, &format!("{HUB}/orchestrations/a")).await;
     assert_eq!(instance["input"]["text"], INPUT);

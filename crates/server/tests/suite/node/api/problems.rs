@@ -263,11 +263,11 @@ async fn a_missing_instance_is_found_in_another_task_hub() {
         ("order-18/why", "purged"),
     ] {
         let path = format!("{HUB}/orchestrations/{route}");
-        let (status, answer) =
+        let (status, response) =
             content(send(dashboard_port(&node), Method::GET, &path, &[], None).await).await;
         assert!(
-            status == 404 && answer.to_string().contains(hint),
-            "{answer}"
+            status == 404 && response.to_string().contains(hint),
+            "{response}"
         );
     }
     node.stop().await;

@@ -35,8 +35,8 @@ async fn create(node: &Server, id: &str, cron: &str) -> Value {
 }
 
 async fn rejected(node: &Server, path: &str, body: Value) -> (u16, String) {
-    let (status, answer) = post(node, &format!("{HUB}/schedules{path}"), body).await;
-    let message = answer["error"]["message"].as_str().unwrap_or_default();
+    let (status, response) = post(node, &format!("{HUB}/schedules{path}"), body).await;
+    let message = response["error"]["message"].as_str().unwrap_or_default();
     (status.as_u16(), message.to_owned())
 }
 
@@ -149,13 +149,17 @@ async fn only_one_of_several_concurrent_creations_is_applied() {
             json!({ "id": "a", "orchestration": format!("Report{n}"), "cron": YEARLY }),
         )
     };
-    let answers = futures::future::join_all((0..8).map(create)).await;
-    let applied = Vec::from_iter(answers.iter().filter(|(_, it)| it["outcome"] == "applied"));
-    assert_eq!(applied.len(), 1, "{answers:?}");
-    let others = answers
+    let responses = futures::future::join_all((0..8).map(create)).await;
+    let applied = Vec::from_iter(
+        responses
+            .iter()
+            .filter(|(_, it)| it["outcome"] == "applied"),
+    );
+    assert_eq!(applied.len(), 1, "{responses:?}");
+    let others = responses
         .iter()
         .filter(|(_, it)| it.to_string().contains("already exists"));
-    assert_eq!(others.count(), 7, "{answers:?}");
+    assert_eq!(others.count(), 7, "{responses:?}");
     node.stop().await;
 }
 
@@ -233,8 +237,8 @@ async fn past_due_times_run_once_and_in_order_and_a_restart_keeps_the_due_time()
     );
 
     let restart = format!("{}/restart", path(2020));
-    let (status, answer) = post(&node, &restart, json!({ "newInstanceId": true })).await;
-    assert_eq!(status, StatusCode::CONFLICT, "{answer}");
+    let (status, response) = post(&node, &restart, json!({ "newInstanceId": true })).await;
+    assert_eq!(status, StatusCode::CONFLICT, "{response}");
     assert_eq!(
         done(&node, &restart, json!({})).await["instanceId"],
         id(2020)

@@ -30,26 +30,26 @@ async fn a_request_replaces_only_what_it_names() {
             done(&node, &format!("{path}/{id}/terminate"), json!({})).await;
         }
         (request["name"], request["instanceId"]) = (json!("Second"), json!(id));
-        let (answered, answer) = post(&node, &path, request).await;
-        assert_eq!(answered.as_u16(), status, "{id}: {answer}");
+        let (found, response) = post(&node, &path, request).await;
+        assert_eq!(found.as_u16(), status, "{id}: {response}");
         let name = if status == 201 { "Second" } else { "First" };
         assert_eq!(get(&node, &format!("{path}/{id}")).await["name"], name);
     }
 
     let again = json!({ "name": "Second", "instanceId": "a" });
-    let (_, answer) = post(&node, &path, again.clone()).await;
+    let (_, response) = post(&node, &path, again.clone()).await;
     assert_eq!(
-        answer["error"]["message"],
+        response["error"]["message"],
         "an orchestration instance already exists with the id 'a' and is terminated"
     );
-    let hint = answer["error"]["hint"].as_str().expect("a hint");
+    let hint = response["error"]["hint"].as_str().expect("a hint");
     assert!(hint.contains("--replace-finished"), "{hint}");
 
     let (port, azure) = (dashboard_port(&node), "/v1/taskhubs/orchestrations");
     let headers = [("x-taskhub", "default")];
-    let (status, answer) =
+    let (status, response) =
         content(send(port, Method::POST, azure, &headers, Some(again)).await).await;
-    assert_eq!(status, StatusCode::CONFLICT, "{answer}");
+    assert_eq!(status, StatusCode::CONFLICT, "{response}");
     node.stop().await;
 }
 
