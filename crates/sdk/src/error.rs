@@ -66,7 +66,7 @@ impl Failure {
 
     /// Returns whether this failure or one of its causes is an `E`.
     ///
-    /// Errors of Rust programs are compared by the whole paths of their types, so moving a type changes the answer for
+    /// Errors of Rust programs are compared by the whole paths of their types, so moving a type changes the result for
     /// errors that are in histories already. Exceptions of other languages are compared by their names without namespaces.
     pub fn is<E>(&self) -> bool {
         self.chain().any(|it| match &it.rust_type {

@@ -76,7 +76,7 @@ pub(crate) enum HistoryEvent {
         id: i32,
     },
     Raised(ExternalEvent),
-    /// An entity has answered a call, or a lock is granted.
+    /// An entity has replied to a call, or a lock is granted.
     Answered {
         request: String,
         outcome: Outcome,
@@ -170,7 +170,7 @@ impl Action {
             && (own.name == recorded.name || aliases.was_recorded_as(&own.name, &recorded.name))
     }
 
-    /// Returns the id by which an entity's answer refers to it.
+    /// Returns the id by which an entity's reply refers to it.
     pub(crate) fn request(&self) -> Option<&str> {
         match self {
             Self::Call { request: id, .. } | Self::Lock { section: id, .. } => Some(id),
@@ -213,7 +213,7 @@ pub(crate) enum Ending {
     },
 }
 
-/// The answer to one turn.
+/// The result of one turn.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Decision {
     /// New actions with their ids, which count from 1 within an execution.

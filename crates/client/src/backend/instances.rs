@@ -24,9 +24,9 @@ impl BackendClient {
     /// `ALREADY_EXISTS` if the id is taken and may not be reused, `INVALID_ARGUMENT` for a bad name or id.
     pub async fn start(&self, request: CreateInstanceRequest) -> Result<String, CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub.create_instance(request).await;
-        let answer = answer.map_err(|status| CallError::new("CreateInstance", status))?;
-        Ok(answer.into_inner().instance_id)
+        let response = stub.create_instance(request).await;
+        let response = response.map_err(|status| CallError::new("CreateInstance", status))?;
+        Ok(response.into_inner().instance_id)
     }
 
     /// Returns the instance's state, or `None` if there is no such instance.
@@ -39,9 +39,9 @@ impl BackendClient {
         detail: Detail,
     ) -> Result<Option<OrchestrationState>, CallError> {
         let (mut stub, request) = self.call(query(instance_id, detail));
-        let answer = stub.get_instance(request).await;
-        let answer = answer.map_err(|status| CallError::new("GetInstance", status))?;
-        Ok(found(answer.into_inner()))
+        let response = stub.get_instance(request).await;
+        let response = response.map_err(|status| CallError::new("GetInstance", status))?;
+        Ok(found(response.into_inner()))
     }
 
     /// Waits until the instance has ended, without a timeout. Returns `None` if the instance was purged meanwhile.
@@ -57,10 +57,10 @@ impl BackendClient {
             instance_id: instance_id.to_owned(),
             get_inputs_and_outputs: detail == Detail::Payloads,
         });
-        let answer = stub.wait_for_instance(request).await;
-        let answer = answer.map_err(|status| CallError::new("WaitForInstance", status))?;
-        let answer = answer.into_inner();
-        Ok(answer.orchestration_state.filter(|_| answer.exists))
+        let response = stub.wait_for_instance(request).await;
+        let response = response.map_err(|status| CallError::new("WaitForInstance", status))?;
+        let response = response.into_inner();
+        Ok(response.orchestration_state.filter(|_| response.exists))
     }
 
     /// Sends the external event `name` to an instance.
@@ -99,8 +99,8 @@ impl BackendClient {
             }),
             event: Some(message(event)),
         });
-        let answer = stub.add_event(request).await;
-        answer.map_err(|status| CallError::new("AddEvent", status))?;
+        let response = stub.add_event(request).await;
+        response.map_err(|status| CallError::new("AddEvent", status))?;
         Ok(())
     }
 
@@ -116,9 +116,9 @@ impl BackendClient {
         let (mut stub, request) = self.call(AddEventsRequest {
             events: events.map(|(id, event)| (id, message(event))).collect(),
         });
-        let answer = stub.add_events(request).await;
-        let answer = answer.map_err(|status| CallError::new("AddEvents", status))?;
-        Ok(answer.into_inner().unsuccessful_instance_ids)
+        let response = stub.add_events(request).await;
+        let response = response.map_err(|status| CallError::new("AddEvents", status))?;
+        Ok(response.into_inner().unsuccessful_instance_ids)
     }
 }
 

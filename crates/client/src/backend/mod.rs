@@ -38,8 +38,8 @@ impl BackendClient {
     /// `NOT_FOUND` for an unknown task hub, `UNAVAILABLE` while the server starts or stops.
     pub async fn ping(&self) -> Result<(), CallError> {
         let (mut stub, request) = self.call(PingRequest {});
-        let answer = stub.ping(request).await;
-        answer.map_err(|status| CallError::new("Ping", status))?;
+        let response = stub.ping(request).await;
+        response.map_err(|status| CallError::new("Ping", status))?;
         Ok(())
     }
 
@@ -49,9 +49,9 @@ impl BackendClient {
     /// [`CallError`] if the call fails.
     pub async fn metrics(&self) -> Result<BackendMetrics, CallError> {
         let (mut stub, request) = self.call(GetMetricsRequest {});
-        let answer = stub.get_metrics(request).await;
-        let answer = answer.map_err(|status| CallError::new("GetMetrics", status))?;
-        Ok(answer.into_inner().metrics.unwrap_or_default())
+        let response = stub.get_metrics(request).await;
+        let response = response.map_err(|status| CallError::new("GetMetrics", status))?;
+        Ok(response.into_inner().metrics.unwrap_or_default())
     }
 
     /// Tells the server to send no more work items on this worker's open streams. Returns whether the worker has any.
@@ -60,9 +60,9 @@ impl BackendClient {
     /// [`CallError`] if the call fails. Repeating it is harmless.
     pub async fn begin_drain(&self) -> Result<bool, CallError> {
         let (mut stub, request) = self.call(BeginWorkerDrainRequest::default());
-        let answer = stub.begin_worker_drain(request).await;
-        let answer = answer.map_err(|status| CallError::new("BeginWorkerDrain", status))?;
-        Ok(answer.into_inner().worker_found)
+        let response = stub.begin_worker_drain(request).await;
+        let response = response.map_err(|status| CallError::new("BeginWorkerDrain", status))?;
+        Ok(response.into_inner().worker_found)
     }
 
     fn call<M>(&self, message: M) -> (BackendStub, tonic::Request<M>) {

@@ -21,10 +21,10 @@ impl Session {
     /// Returns the session as soon as the server has acknowledged that the completion is committed.
     pub(super) async fn begun(
         rpc: &'static str,
-        answer: Result<Response<Streaming<CompleteInstanceWorkItemResponse>>, Status>,
+        response: Result<Response<Streaming<CompleteInstanceWorkItemResponse>>, Status>,
     ) -> Result<Self, CallError> {
         let failed = |status| CallError::new(rpc, status);
-        let mut messages = answer.map_err(failed)?.into_inner();
+        let mut messages = response.map_err(failed)?.into_inner();
         let first = messages.message().await.map_err(failed)?;
         match first.and_then(|response| response.request) {
             Some(Request::OrchestratorResponse(_) | Request::EntityResponse(_)) => {

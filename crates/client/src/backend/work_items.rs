@@ -29,9 +29,9 @@ impl BackendClient {
         request: GetWorkItemsRequest,
     ) -> Result<WorkItemStream, CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub.get_work_items(request).await;
-        let answer = answer.map_err(|status| CallError::new("GetWorkItems", status))?;
-        Ok(WorkItemStream(answer.into_inner()))
+        let response = stub.get_work_items(request).await;
+        let response = response.map_err(|status| CallError::new("GetWorkItems", status))?;
+        Ok(WorkItemStream(response.into_inner()))
     }
 
     /// Returns the committed history of an execution, which is empty before its first episode.
@@ -49,9 +49,9 @@ impl BackendClient {
                 execution_id,
             }),
         });
-        let answer = stub.get_orchestration_runtime_state(request).await;
+        let response = stub.get_orchestration_runtime_state(request).await;
         let failed = |status| CallError::new("GetOrchestrationRuntimeState", status);
-        Ok(answer.map_err(failed)?.into_inner().history)
+        Ok(response.map_err(failed)?.into_inner().history)
     }
 
     /// Reads the committed history as a stream of chunks, for a work item that requires history streaming.
@@ -80,8 +80,8 @@ impl BackendClient {
         request: CompleteActivityWorkItemRequest,
     ) -> Result<(), CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub.complete_activity_work_item(request).await;
-        answer.map_err(|status| CallError::new("CompleteActivityWorkItem", status))?;
+        let response = stub.complete_activity_work_item(request).await;
+        response.map_err(|status| CallError::new("CompleteActivityWorkItem", status))?;
         Ok(())
     }
 
@@ -94,8 +94,8 @@ impl BackendClient {
         request: CompleteOrchestrationWorkItemRequest,
     ) -> Result<(), CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub.complete_orchestration_work_item(request).await;
-        answer.map_err(|status| CallError::new("CompleteOrchestrationWorkItem", status))?;
+        let response = stub.complete_orchestration_work_item(request).await;
+        response.map_err(|status| CallError::new("CompleteOrchestrationWorkItem", status))?;
         Ok(())
     }
 
@@ -108,10 +108,10 @@ impl BackendClient {
         request: CompleteOrchestrationWorkItemRequest,
     ) -> Result<Session, CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub
+        let response = stub
             .complete_orchestration_work_item_with_extended_session(request)
             .await;
-        Session::begun("CompleteOrchestrationWorkItemWithExtendedSession", answer).await
+        Session::begun("CompleteOrchestrationWorkItemWithExtendedSession", response).await
     }
 
     /// Commits a batch and gives the work item back.
@@ -123,8 +123,8 @@ impl BackendClient {
         request: CompleteEntityWorkItemRequest,
     ) -> Result<(), CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub.complete_entity_work_item(request).await;
-        answer.map_err(|status| CallError::new("CompleteEntityWorkItem", status))?;
+        let response = stub.complete_entity_work_item(request).await;
+        response.map_err(|status| CallError::new("CompleteEntityWorkItem", status))?;
         Ok(())
     }
 
@@ -137,10 +137,10 @@ impl BackendClient {
         request: CompleteEntityWorkItemRequest,
     ) -> Result<Session, CallError> {
         let (mut stub, request) = self.call(request);
-        let answer = stub
+        let response = stub
             .complete_entity_work_item_with_extended_session(request)
             .await;
-        Session::begun("CompleteEntityWorkItemWithExtendedSession", answer).await
+        Session::begun("CompleteEntityWorkItemWithExtendedSession", response).await
     }
 
     /// Gives an orchestration work item back, to be delivered again later.
@@ -150,8 +150,8 @@ impl BackendClient {
     pub async fn abandon_orchestration(&self, completion_token: String) -> Result<(), CallError> {
         let (mut stub, request) =
             self.call(AbandonOrchestrationWorkItemRequest { completion_token });
-        let answer = stub.abandon_orchestration_work_item(request).await;
-        answer.map_err(|status| CallError::new("AbandonOrchestrationWorkItem", status))?;
+        let response = stub.abandon_orchestration_work_item(request).await;
+        response.map_err(|status| CallError::new("AbandonOrchestrationWorkItem", status))?;
         Ok(())
     }
 
@@ -161,8 +161,8 @@ impl BackendClient {
     /// [`CallError`] if the call fails.
     pub async fn abandon_activity(&self, completion_token: String) -> Result<(), CallError> {
         let (mut stub, request) = self.call(AbandonActivityWorkItemRequest { completion_token });
-        let answer = stub.abandon_activity_work_item(request).await;
-        answer.map_err(|status| CallError::new("AbandonActivityWorkItem", status))?;
+        let response = stub.abandon_activity_work_item(request).await;
+        response.map_err(|status| CallError::new("AbandonActivityWorkItem", status))?;
         Ok(())
     }
 
@@ -179,8 +179,8 @@ impl BackendClient {
             completion_token,
             reason,
         });
-        let answer = stub.abandon_entity_work_item(request).await;
-        answer.map_err(|status| CallError::new("AbandonEntityWorkItem", status))?;
+        let response = stub.abandon_entity_work_item(request).await;
+        response.map_err(|status| CallError::new("AbandonEntityWorkItem", status))?;
         Ok(())
     }
 
@@ -191,8 +191,8 @@ impl BackendClient {
     pub async fn release_orchestration(&self, completion_token: String) -> Result<(), CallError> {
         let (mut stub, request) =
             self.call(ReleaseOrchestrationWorkItemRequest { completion_token });
-        let answer = stub.release_orchestration_work_item(request).await;
-        answer.map_err(|status| CallError::new("ReleaseOrchestrationWorkItem", status))?;
+        let response = stub.release_orchestration_work_item(request).await;
+        response.map_err(|status| CallError::new("ReleaseOrchestrationWorkItem", status))?;
         Ok(())
     }
 
@@ -202,8 +202,8 @@ impl BackendClient {
     /// [`CallError`] if the call fails.
     pub async fn release_entity(&self, completion_token: String) -> Result<(), CallError> {
         let (mut stub, request) = self.call(ReleaseEntityWorkItemRequest { completion_token });
-        let answer = stub.release_entity_work_item(request).await;
-        answer.map_err(|status| CallError::new("ReleaseEntityWorkItem", status))?;
+        let response = stub.release_entity_work_item(request).await;
+        response.map_err(|status| CallError::new("ReleaseEntityWorkItem", status))?;
         Ok(())
     }
 }

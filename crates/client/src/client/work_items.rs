@@ -122,10 +122,10 @@ impl Client {
 
 /// Reads a history that the server streams in chunks.
 pub(crate) async fn whole_history(
-    answer: Result<Response<Streaming<HistoryChunk>>, Status>,
+    response: Result<Response<Streaming<HistoryChunk>>, Status>,
 ) -> Result<Vec<HistoryEvent>, CallError> {
     let failed = |status| CallError::new("StreamInstanceHistory", status);
-    let mut chunks = answer.map_err(failed)?.into_inner();
+    let mut chunks = response.map_err(failed)?.into_inner();
     let mut history = Vec::new();
     while let Some(chunk) = chunks.message().await.map_err(failed)? {
         history.extend(chunk.events);

@@ -52,7 +52,7 @@ pub(super) struct Host {
 
 /// Why a work item is given back to the server without a completion.
 #[derive(Debug, thiserror::Error)]
-enum Unanswered {
+enum NotCompleted {
     #[error(transparent)]
     Rejected(#[from] episode::Rejected),
     #[error(transparent)]
@@ -70,7 +70,7 @@ impl Service for Host {
         &self.totals
     }
 
-    async fn answer(&self, item: WorkItem) {
+    async fn respond(&self, item: WorkItem) {
         let token = item.completion_token;
         match item.request {
             Some(Request::OrchestratorRequest(request)) => {
@@ -99,7 +99,7 @@ impl Service for Host {
                 }
             }
             Some(Request::EntityRequest(_)) => {
-                self.give_up(&Unanswered::Unknown);
+                self.give_up(&NotCompleted::Unknown);
                 let reason = "only EntityRequestV2 is supported, not EntityRequest".to_owned();
                 self.note(self.client.abandon_entity(token, reason).await);
             }
@@ -114,7 +114,7 @@ impl Host {
         &self,
         request: OrchestratorRequest,
         token: &str,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), NotCompleted> {
         let OrchestratorRequest {
             instance_id,
             execution_id,
@@ -158,11 +158,11 @@ impl Host {
         Ok(())
     }
 
-    async fn act(&self, request: ActivityRequest, token: &str) -> Result<(), Unanswered> {
+    async fn act(&self, request: ActivityRequest, token: &str) -> Result<(), NotCompleted> {
         let activity = self
             .registry
             .find_activity(&request.name)
-            .ok_or(Unanswered::Unknown)?;
+            .ok_or(NotCompleted::Unknown)?;
         let task_scheduled_id = request.task_id;
         let instance = request.orchestration_instance.unwrap_or_default();
         let call = ActivityCall {
@@ -191,16 +191,16 @@ impl Host {
     }
 
     /// Runs batches of one entity until its work item is completed or its extended session ends.
-    async fn operate(&self, mut request: EntityRequest, token: &str) -> Result<(), Unanswered> {
-        let name = entity::name_of(&request.instance_id).ok_or(Unanswered::Unknown)?;
+    async fn operate(&self, mut request: EntityRequest, token: &str) -> Result<(), NotCompleted> {
+        let name = entity::name_of(&request.instance_id).ok_or(NotCompleted::Unknown)?;
         let entity = self
             .registry
             .find_entity(&name)
-            .ok_or(Unanswered::Unknown)?;
+            .ok_or(NotCompleted::Unknown)?;
         let mut keeping = self.keeping();
         for completion_count in 0.. {
             let completion = operations::run(entity, &request, token.to_owned(), now())
-                .ok_or(Unanswered::Unknown)?;
+                .ok_or(NotCompleted::Unknown)?;
             let completion = CompleteEntityWorkItemRequest {
                 completion_count,
                 ..completion
@@ -241,7 +241,7 @@ impl Host {
         }
     }
 
-    fn give_up(&self, cause: &Unanswered) {
+    fn give_up(&self, cause: &NotCompleted) {
         tracing::debug!(%cause, "work item given back");
         add_one(&self.totals.unanswered);
     }

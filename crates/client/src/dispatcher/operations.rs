@@ -21,14 +21,14 @@ pub(super) fn run(
     now: Timestamp,
 ) -> Option<CompleteEntityWorkItemRequest> {
     let batch = run_batch(entity, request, completion_token)?;
-    let answers = batch.results.iter().zip(&batch.operation_infos);
+    let results = batch.results.iter().zip(&batch.operation_infos);
     Some(CompleteEntityWorkItemRequest {
         completion_token: batch.completion_token,
         execution_id: request.execution_id.clone(),
         instance_id: request.instance_id.clone(),
         number_operations_executed: i32::try_from(batch.results.len()).ok()?,
-        messages: answers
-            .filter_map(|(result, info)| answer(result, info, now))
+        messages: results
+            .filter_map(|(result, info)| reply(result, info, now))
             .collect(),
         entity_state: batch.entity_state,
         completion_count: 0,
@@ -36,7 +36,7 @@ pub(super) fn run(
 }
 
 /// Returns the reply to the caller of an operation, or `None` for a signal, which has no caller.
-fn answer(
+fn reply(
     result: &OperationResult,
     info: &OperationInfo,
     now: Timestamp,

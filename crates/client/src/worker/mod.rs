@@ -11,13 +11,13 @@
 
 pub mod actions;
 pub(crate) mod activity;
-mod answer;
 pub(crate) mod backoff;
 pub(crate) mod entity;
 mod host;
 pub(crate) mod orchestrator;
 mod progress;
 mod registry;
+mod responder;
 pub(crate) mod retry;
 pub(crate) mod stream;
 pub(crate) mod totals;
@@ -91,7 +91,7 @@ impl Worker {
         let stop = CancellationToken::new();
         let totals = Arc::<totals::Counters>::default();
         let request = stream::request_for(&host, slots, history);
-        let server = answer::Responder {
+        let server = responder::Responder {
             client,
             host,
             history,

@@ -28,7 +28,7 @@ pub(crate) trait Service: Send + Sync + 'static {
     ) -> impl Future<Output = Result<WorkItemStream, CallError>> + Send;
 
     /// Completes one work item or gives it back. A server that ignores the filters may send work items of any name.
-    fn answer(&self, item: WorkItem) -> impl Future<Output = ()> + Send;
+    fn respond(&self, item: WorkItem) -> impl Future<Output = ()> + Send;
 
     /// Returns the counters, in which [`serve`] counts the streams.
     fn totals(&self) -> &Counters;
@@ -183,7 +183,7 @@ impl<S: Service> Jobs<S> {
             .expect("the slots are never closed");
         let service = Arc::clone(&self.service);
         self.running.spawn(async move {
-            service.answer(item).await;
+            service.respond(item).await;
             drop(slot);
         });
     }

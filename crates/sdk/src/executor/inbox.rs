@@ -6,7 +6,7 @@ use std::mem;
 use super::Key;
 use crate::history::ExternalEvent;
 
-/// An event with its place in the order of arrival.
+/// An event with its position in the order of arrival.
 pub(super) type Numbered = (u64, ExternalEvent);
 
 #[derive(Default)]

@@ -215,7 +215,7 @@ impl Started {
             HistoryEvent::Ended { id, outcome } => steps.end(id, outcome),
             HistoryEvent::TimerFired { id } => steps.fire(id),
             HistoryEvent::Raised(event) => steps.raise(event),
-            HistoryEvent::Answered { request, outcome } => steps.answer(&request, outcome),
+            HistoryEvent::Answered { request, outcome } => steps.reply(&request, outcome),
             HistoryEvent::Terminated(output) => {
                 if !matches!(
                     self.ending,

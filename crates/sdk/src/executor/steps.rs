@@ -19,7 +19,7 @@ use crate::{Error, Result, Retry};
 /// Identifies a step. Unlike the id of its action, it is the same for all attempts.
 pub(crate) type Key = u64;
 
-/// The place in the source where a step began.
+/// The location in the source where a step began.
 type Source = &'static Location<'static>;
 
 /// The last second of the year 9999, after which the protocol has no times.
@@ -133,8 +133,8 @@ impl Steps {
             self.steps.get_mut(&key).map(|it| &mut it.kind)
         {
             change(action);
-            if let Ok(place) = self.unrecorded.binary_search_by_key(id, |it| it.0) {
-                self.unrecorded[place].1 = action.clone();
+            if let Ok(index) = self.unrecorded.binary_search_by_key(id, |it| it.0) {
+                self.unrecorded[index].1 = action.clone();
             }
         }
     }
@@ -252,12 +252,12 @@ impl Steps {
         recorded: &Action,
         aliases: &Aliases,
     ) -> Result<(), Problem> {
-        let place = self.unrecorded.binary_search_by_key(&id, |it| it.0);
-        let decided = match place.ok().and_then(|place| self.unrecorded.remove(place)) {
+        let index = self.unrecorded.binary_search_by_key(&id, |it| it.0);
+        let decided = match index.ok().and_then(|index| self.unrecorded.remove(index)) {
             Some((_, action, source)) if !action.repeats(recorded, aliases) => {
                 format!("{action} ({source})")
             }
-            // The answer would never be recognised.
+            // The reply would never be recognized.
             Some((_, action, source)) if action.request() != recorded.request() => {
                 format!("{action} at another time ({source})")
             }
@@ -314,7 +314,7 @@ impl Steps {
         None
     }
 
-    pub(super) fn answer(&mut self, request: &str, outcome: Outcome) -> Option<Waker> {
+    pub(super) fn reply(&mut self, request: &str, outcome: Outcome) -> Option<Waker> {
         let key = self.by_request.remove(request)?;
         self.complete(key, outcome)
     }
@@ -398,7 +398,7 @@ impl Steps {
         self.inbox.take_all()
     }
 
-    /// Returns the answer to a turn. Its actions count as recorded from now on.
+    /// Returns the result of a turn. Its actions count as recorded from now on.
     pub(super) fn decision(&mut self, ending: Option<Ending>) -> Decision {
         let actions = mem::take(&mut self.unrecorded).into_iter();
         // A terminated instance begins no more work.

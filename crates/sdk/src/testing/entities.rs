@@ -20,7 +20,7 @@ pub(super) enum Request {
     Operation {
         message: EntityMessage,
         sender: Option<ExecutionId>,
-        /// The id for the answer, unless it is a signal.
+        /// The id for the reply, unless it is a signal.
         request: Option<String>,
     },
     Lock {
@@ -35,12 +35,12 @@ pub(super) enum Request {
 impl Entity {
     /// Takes the next request that may run. While the entity is locked, those are the operations of the owner.
     fn next(&mut self) -> Option<Request> {
-        let place = self.queue.iter().position(|request| match request {
+        let index = self.queue.iter().position(|request| match request {
             Request::Operation { sender, .. } => self.owner.is_none() || *sender == self.owner,
             Request::Lock { .. } => self.owner.is_none(),
             Request::Unlock(_) => true,
         });
-        self.queue.remove(place?)
+        self.queue.remove(index?)
     }
 }
 

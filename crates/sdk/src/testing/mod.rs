@@ -53,7 +53,7 @@ pub enum Error {
 /// ```
 ///
 /// # Errors
-/// The first step that differs, with its place in the source.
+/// The first step that differs, with its location in the source.
 pub fn replay<S>(history: &History, program: Program<S>) -> Result<(), Fault> {
     let mut execution = Execution::new(Arc::new(program.functions), history.instance.clone());
     execution.replay(history.events.iter().cloned())?;

@@ -96,7 +96,7 @@ impl Line {
             id: self.scheduled_id,
             outcome,
         };
-        let answered = |request, outcome| HistoryEvent::Answered { request, outcome };
+        let replied = |request, outcome| HistoryEvent::Answered { request, outcome };
         let decided = |action| HistoryEvent::Decided {
             id: self.event_id,
             action,
@@ -111,9 +111,9 @@ impl Line {
             "TaskFailed" | "SubOrchestrationFailed" => ended(Err(self.failure.into())),
             "TimerFired" => HistoryEvent::TimerFired { id: self.timer_id },
             "EventRaised" => HistoryEvent::Raised(event),
-            "EntityCompleted" => answered(request, Ok(result)),
-            "EntityFailed" => answered(request, Err(self.failure.into())),
-            "EntityLockGranted" => answered(section, Ok(None)),
+            "EntityCompleted" => replied(request, Ok(result)),
+            "EntityFailed" => replied(request, Err(self.failure.into())),
+            "EntityLockGranted" => replied(section, Ok(None)),
             "TaskScheduled" => decided(Action::Activity(call)),
             "SubOrchestrationCreated" => decided(Action::Child { instance, call }),
             "TimerCreated" => decided(Action::Timer(time(self.fire_at)?.unwrap_or(at))),

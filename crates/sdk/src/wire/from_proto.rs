@@ -19,7 +19,7 @@ pub(crate) fn events(events: Vec<proto::HistoryEvent>) -> impl Iterator<Item = H
 
 fn event(event: proto::HistoryEvent) -> Option<HistoryEvent> {
     let ended = |id, outcome| HistoryEvent::Ended { id, outcome };
-    let answered = |request, outcome| HistoryEvent::Answered { request, outcome };
+    let replied = |request, outcome| HistoryEvent::Answered { request, outcome };
     let failed = |details: Option<_>| Err(failure(details.unwrap_or_default()));
     Some(match event.event_type? {
         EventType::OrchestratorStarted(_) => HistoryEvent::TurnStarted(time(event.timestamp)),
@@ -40,9 +40,9 @@ fn event(event: proto::HistoryEvent) -> Option<HistoryEvent> {
             name: it.name,
             data: it.input,
         }),
-        EventType::EntityOperationCompleted(it) => answered(it.request_id, Ok(it.output)),
-        EventType::EntityOperationFailed(it) => answered(it.request_id, failed(it.failure_details)),
-        EventType::EntityLockGranted(it) => answered(it.critical_section_id, Ok(None)),
+        EventType::EntityOperationCompleted(it) => replied(it.request_id, Ok(it.output)),
+        EventType::EntityOperationFailed(it) => replied(it.request_id, failed(it.failure_details)),
+        EventType::EntityLockGranted(it) => replied(it.critical_section_id, Ok(None)),
         EventType::ExecutionSuspended(_) => HistoryEvent::Suspended,
         EventType::ExecutionResumed(_) => HistoryEvent::Resumed,
         EventType::ExecutionTerminated(it) => HistoryEvent::Terminated(it.input),

@@ -1,4 +1,4 @@
-//! Answers work items with the functions of a program.
+//! Completes work items with the functions of a program.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -47,7 +47,7 @@ impl ProgramHost {
     ) -> Option<T> {
         let runner = self.runner.clone();
         match self.threads.run(move || work(runner)).await.flatten() {
-            Some(answer) => Some(answer),
+            Some(result) => Some(result),
             None => give_back().await,
         }
     }

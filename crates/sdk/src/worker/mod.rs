@@ -22,7 +22,7 @@ use crate::{Client, Ctx, Data, Method, Program, Result, Task, client};
 const CONCURRENCY: NonZeroU32 = NonZeroU32::new(100).unwrap();
 
 /// How long [`Worker::connect`] waits for a server, and its pause between attempts.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs the work items of a task hub. It gets only those whose names and versions it has, so workers of other programs and
@@ -52,7 +52,7 @@ impl Worker {
     /// # Errors
     /// As [`Client::connect`].
     pub async fn connect(endpoint: &str) -> Result<Self, client::Error> {
-        let deadline = Instant::now() + CONNECT_PATIENCE;
+        let deadline = Instant::now() + CONNECT_TIMEOUT;
         let mut has_warned = false;
         loop {
             match Client::connect(endpoint).await {

@@ -1,4 +1,4 @@
-//! Mistakes in orchestrations are reported at once, with their places.
+//! Mistakes in orchestrations are reported at once, with their source locations.
 
 use std::cell::RefCell;
 use std::collections::HashSet;

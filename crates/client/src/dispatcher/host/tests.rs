@@ -120,7 +120,7 @@ impl ScriptedServer {
         Q: Message + Default + 'static,
         A: Message + Default + 'static,
     {
-        let answer = tower::service_fn(move |_: Call<Q>| {
+        let handler = tower::service_fn(move |_: Call<Q>| {
             let (server, called) = (self.clone(), called.clone());
             async move {
                 if let Some(called) = called {
@@ -129,7 +129,7 @@ impl ScriptedServer {
                 Ok::<_, Status>(Response::new(A::default()))
             }
         });
-        Grpc::new(ProstCodec::default()).unary(answer, call).await
+        Grpc::new(ProstCodec::default()).unary(handler, call).await
     }
 }
 

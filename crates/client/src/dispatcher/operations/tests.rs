@@ -69,7 +69,7 @@ fn calls_get_a_reply_and_signals_do_not() {
         ),
         (5, Some("0abc"))
     );
-    let answers: Vec<String> = done
+    let replies: Vec<String> = done
         .messages
         .iter()
         .map(|message| {
@@ -86,9 +86,9 @@ fn calls_get_a_reply_and_signals_do_not() {
                     let failure = failed.failure_details.unwrap_or_default();
                     format!("{}: {}", failed.request_id, failure.error_type)
                 }
-                other => panic!("no answer: {other:?}"),
+                other => panic!("not a reply: {other:?}"),
             }
         })
         .collect();
-    assert_eq!(answers, ["id of a: a", "id of fail: Broken", "id of c: c"]);
+    assert_eq!(replies, ["id of a: a", "id of fail: Broken", "id of c: c"]);
 }

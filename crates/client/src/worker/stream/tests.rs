@@ -105,14 +105,14 @@ impl ScriptedServer {
         Q: Message + Default + 'static,
         A: Message + Default + 'static,
     {
-        let answer = tower::service_fn(move |call: Call<Q>| {
+        let handler = tower::service_fn(move |call: Call<Q>| {
             let server = self.clone();
             async move {
                 server.tell(called(call.into_inner())).await?;
                 Ok::<_, Status>(Response::new(A::default()))
             }
         });
-        Grpc::new(ProstCodec::default()).unary(answer, call).await
+        Grpc::new(ProstCodec::default()).unary(handler, call).await
     }
 }
 
@@ -296,7 +296,7 @@ async fn entities_are_in_the_filters_and_their_batches_are_completed() {
     let filters = request.work_item_filters.expect("it has some");
     assert_eq!(filters.entities, [filter]);
     let Some(Called::Batch(result)) = called.recv().await else {
-        panic!("the batch is answered next");
+        panic!("the batch is completed next");
     };
     assert_eq!(
         (
@@ -344,7 +344,7 @@ async fn a_history_that_was_left_out_is_read_unless_it_is_not_needed() {
             next = called.recv().await;
         }
         let Some(Called::Turn(response)) = next else {
-            panic!("{history:?}: the turn is answered next, not {next:?}");
+            panic!("{history:?}: the turn is completed next, not {next:?}");
         };
         assert!(shown(&response, events), "{history:?}: {response:?}");
 

@@ -28,9 +28,9 @@ pub(super) struct Responder<H> {
 }
 
 /// The work item cannot be completed and is given back to the server.
-struct Unanswered;
+struct NotCompleted;
 
-impl From<CallError> for Unanswered {
+impl From<CallError> for NotCompleted {
     fn from(failure: CallError) -> Self {
         tracing::warn!(%failure, "could not complete a work item; giving it back");
         Self
@@ -46,15 +46,15 @@ impl<H: Host> Service for Responder<H> {
         &self.totals
     }
 
-    async fn answer(&self, item: WorkItem) {
+    async fn respond(&self, item: WorkItem) {
         let token = item.completion_token;
         let totals = &self.totals;
         match item.request {
             Some(Request::OrchestratorRequest(request)) => {
                 let instance = request.instance_id.clone();
-                let answered = self.answer_orchestration(request, token.clone()).await;
+                let completed = self.complete_orchestration(request, token.clone()).await;
                 let abandon = async |client: Client| client.abandon_orchestration(token).await;
-                self.settle(answered, &totals.turns, &instance, abandon)
+                self.settle(completed, &totals.turns, &instance, abandon)
                     .await;
             }
             Some(Request::ActivityRequest(request)) => {
@@ -62,22 +62,22 @@ impl<H: Host> Service for Responder<H> {
                 let instance = instance
                     .map(|it| it.instance_id.clone())
                     .unwrap_or_default();
-                let answered = self.answer_activity(request, token.clone()).await;
+                let completed = self.complete_activity(request, token.clone()).await;
                 let abandon = async |client: Client| client.abandon_activity(token).await;
-                self.settle(answered, &totals.activities, &instance, abandon)
+                self.settle(completed, &totals.activities, &instance, abandon)
                     .await;
             }
             Some(Request::EntityRequestV2(request)) => {
                 let entity = request.instance_id.clone();
-                let answered = self.answer_entity(request, token.clone()).await;
+                let completed = self.complete_entity(request, token.clone()).await;
                 let abandon = async |client: Client| client.abandon_entity(token).await;
-                self.settle(answered, &totals.batches, &entity, abandon)
+                self.settle(completed, &totals.batches, &entity, abandon)
                     .await;
             }
             Some(Request::EntityRequest(request)) => {
                 let abandon = async |client: Client| client.abandon_entity(token).await;
                 self.settle(
-                    Err(Unanswered),
+                    Err(NotCompleted),
                     &totals.unanswered,
                     &request.instance_id,
                     abandon,
@@ -92,12 +92,12 @@ impl<H: Host> Service for Responder<H> {
 impl<H: Host> Responder<H> {
     async fn settle(
         &self,
-        answered: Result<(), Unanswered>,
+        completed: Result<(), NotCompleted>,
         counter: &AtomicU64,
         instance: &str,
         abandon: impl AsyncFnOnce(Client) -> Result<(), CallError>,
     ) {
-        if answered.is_ok() {
+        if completed.is_ok() {
             return add_one(counter);
         }
         add_one(&self.totals.unanswered);
@@ -106,11 +106,11 @@ impl<H: Host> Responder<H> {
         let _ = abandon(self.client.with_abandon_reason(reason.as_deref())).await;
     }
 
-    async fn answer_orchestration(
+    async fn complete_orchestration(
         &self,
         mut request: OrchestratorRequest,
         completion_token: String,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), NotCompleted> {
         match (request.requires_history_streaming, self.history) {
             (false, _) => {}
             (true, History::Unneeded) => add_one(&self.totals.without_history),
@@ -122,16 +122,16 @@ impl<H: Host> Responder<H> {
                 request.requires_history_streaming = false;
             }
         }
-        let mut response = self.host.run_turn(request).await.ok_or(Unanswered)?;
+        let mut response = self.host.run_turn(request).await.ok_or(NotCompleted)?;
         response.completion_token = completion_token;
         Ok(retried(|| self.client.complete_orchestration(response.clone())).await?)
     }
 
-    async fn answer_activity(
+    async fn complete_activity(
         &self,
         request: ActivityRequest,
         completion_token: String,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), NotCompleted> {
         let instance = request.orchestration_instance.as_ref();
         let mut response = ActivityResponse {
             instance_id: instance
@@ -141,19 +141,19 @@ impl<H: Host> Responder<H> {
             completion_token,
             ..ActivityResponse::default()
         };
-        match self.host.run_activity(request).await.ok_or(Unanswered)? {
+        match self.host.run_activity(request).await.ok_or(NotCompleted)? {
             Ok(result) => response.result = result,
             Err(failure) => response.failure_details = Some(failure),
         }
         Ok(retried(|| self.client.complete_activity(response.clone())).await?)
     }
 
-    async fn answer_entity(
+    async fn complete_entity(
         &self,
         request: EntityRequest,
         completion_token: String,
-    ) -> Result<(), Unanswered> {
-        let mut batch = self.host.run_batch(request).await.ok_or(Unanswered)?;
+    ) -> Result<(), NotCompleted> {
+        let mut batch = self.host.run_batch(request).await.ok_or(NotCompleted)?;
         batch.completion_token = completion_token;
         retried(|| self.client.complete_entity(batch.clone())).await?;
         add(&self.totals.operations, batch.results.len() as u64);
