@@ -48,7 +48,7 @@ struct Release {
     commit: &'static str,
 }
 
-/// The places in which archives are found and built.
+/// The directories in which archives are found and built.
 struct Store {
     repository: PathBuf,
     /// A directory with archives that were built elsewhere.

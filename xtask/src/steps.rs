@@ -159,7 +159,7 @@ impl Runner {
     }
 
     /// Returns the output of a step that looks something up, or `None` if it fails with the message `not_found`. Other
-    /// failures are errors, because they leave the answer open.
+    /// failures are errors, because they leave the result unknown.
     pub(crate) fn look_up(&self, step: &Step, not_found: &str) -> Result<Option<String>> {
         let output = self.output(step, Stdio::piped(), Stdio::piped())?;
         let errors = String::from_utf8_lossy(&output.stderr);

@@ -7,7 +7,7 @@
 //! schedule   which phase starts next
 //! log        the output of one phase, and the counts in it
 //! status     the progress of a running phase
-//! verdict    whether a phase passed: no failure, enough checks, and in CI no unexpected skip
+//! outcome    whether a phase passed: no failure, enough checks, and in CI no unexpected skip
 //! report     the summary
 //! ```
 
@@ -16,6 +16,7 @@ mod child;
 mod counts;
 mod features;
 mod log;
+mod outcome;
 mod phase;
 mod phases;
 mod report;
@@ -25,7 +26,6 @@ mod selection;
 mod shared_target;
 mod source_copy;
 mod status;
-mod verdict;
 mod work;
 
 use std::{
@@ -43,13 +43,13 @@ pub(crate) use self::selection::Selection;
 use self::{
     changes::Changes,
     log::Log,
+    outcome::{ExpectedSkips, PhaseResult},
     phase::{Phase, Server, Tier},
     phases::PHASES,
     report::{Report, Times},
     schedule::Schedule,
     selection::Plan,
     shared_target::SharedTarget,
-    verdict::{ExpectedSkips, PhaseResult},
 };
 use crate::{
     build_env::{self, BuildEnv, Profile},
@@ -211,22 +211,22 @@ impl Run {
                     scope.spawn(move || {
                         let started = Instant::now();
                         let failed = |error| (PhaseResult::of_error(error), Duration::ZERO);
-                        let (verdict, cpu) = self.one(phase).unwrap_or_else(failed);
+                        let (result, cpu) = self.one(phase).unwrap_or_else(failed);
                         let elapsed = started.elapsed();
-                        let sent = finished.send((phase, verdict, Times { elapsed, cpu }));
+                        let sent = finished.send((phase, result, Times { elapsed, cpu }));
                         sent.expect("the results are read until no phase runs");
                     });
                 }
                 if !schedule.is_running() {
                     break;
                 }
-                let Ok((phase, verdict, times)) = results.recv_timeout(progress::INTERVAL) else {
+                let Ok((phase, result, times)) = results.recv_timeout(progress::INTERVAL) else {
                     self.print_status(&running);
                     continue;
                 };
                 running.retain(|(name, _)| *name != phase.name);
-                schedule.finish(phase, verdict.has_passed());
-                report.add(phase.name, verdict, times);
+                schedule.finish(phase, result.has_passed());
+                report.add(phase.name, result, times);
             }
         });
         for phase in schedule.never_started() {
@@ -249,12 +249,12 @@ impl Run {
         self.logs().join(format!("{phase}.log"))
     }
 
-    /// Runs a phase, and returns its verdict and its CPU time.
+    /// Runs a phase, and returns its result and its CPU time.
     fn one(&self, phase: &Phase) -> Result<(PhaseResult, Duration)> {
         let mut log = Log::create(self.log_of(phase.name), phase.time_limit())?;
         let counts = phase.run(self, &mut log);
         let expected = self.expected_skips.as_ref();
-        let verdict = PhaseResult::of(phase, counts, &log.read()?, expected);
-        Ok((verdict, log.cpu_time()))
+        let result = PhaseResult::of(phase, counts, &log.read()?, expected);
+        Ok((result, log.cpu_time()))
     }
 }

@@ -1,4 +1,4 @@
-//! `longhaul-measure counts`: figures of `hello5` that depend little on the speed of the machine.
+//! `longhaul-measure counts`: measurements of `hello5` that depend little on the speed of the machine.
 //!
 //! A delay that is far longer than all work turns a latency into a count: an orchestration that takes 350 ms with syncs of 50 ms
 //! waits for seven of them in a row.
@@ -140,7 +140,7 @@ async fn run_alone(server: &ScratchServer, count: u64) -> anyhow::Result<Measure
     run_hello5(std::slice::from_ref(server), NonZeroUsize::MIN, count).await
 }
 
-/// Runs `count` hello5 orchestrations through these servers in rotation. The figures have the CPU time of the first one.
+/// Runs `count` hello5 orchestrations through these servers in rotation. The measurements have the CPU time of the first one.
 pub(crate) async fn run_hello5(
     servers: &[ScratchServer],
     at_a_time: NonZeroUsize,

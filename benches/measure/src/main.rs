@@ -1,4 +1,4 @@
-//! `longhaul-measure`: the benchmarks behind the manual's figures, other than `longhaul bench run`.
+//! `longhaul-measure`: the benchmarks behind the manual's numbers, other than `longhaul bench run`.
 //!
 //! Each starts its own servers from the given `longhaul` binary, on temporary directories, and stops them at the end.
 //! The JSON output is the `Report` of its module. [`longhaul_bench`] explains the unit of CPU time.

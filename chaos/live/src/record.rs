@@ -26,7 +26,7 @@ pub struct Record {
     pub entities: BTreeMap<String, Option<Tally>>,
     /// Histories that were read during the run. Those of one instance are in the order of the reads, which never
     /// overlap.
-    pub sightings: Vec<Sighting>,
+    pub observations: Vec<Observation>,
     /// Reads that missed a start that had been acknowledged before they began.
     pub stale_reads: Vec<String>,
     /// Rejections of calls that the fault does not explain.
@@ -100,7 +100,7 @@ pub struct Effect {
 
 /// A history, as it was at some time during the run.
 #[derive(Debug, Clone)]
-pub struct Sighting {
+pub struct Observation {
     /// The instance.
     pub instance_id: String,
     /// Its events.

@@ -24,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const LATER: Duration = Duration::from_millis(300);
 
 /// Text that the process prints for each activity that it completed more than once.
-pub const ANSWERED_AGAIN: &str = "completed again";
+pub const COMPLETED_AGAIN: &str = "completed again";
 /// Text that it prints if a completion was rejected.
 pub const REJECTED: &str = "a completion was refused";
 
@@ -52,7 +52,7 @@ pub async fn work(client: Client, name: &str, ledger: &Arc<Ledger>) -> Result<()
                     continue;
                 };
                 let runs = Runs::of(activity, item.completion_token, name, ledger)?;
-                tokio::spawn(runs.answer(client.clone()));
+                tokio::spawn(runs.complete(client.clone()));
             }
         }
         sleep(RETRY_PAUSE).await;
@@ -91,13 +91,13 @@ impl Runs {
         })))
     }
 
-    async fn answer(self, client: Client) {
+    async fn complete(self, client: Client) {
         let [first, second, later] = self.0;
         let (first, second) = tokio::join!(send(&client, first), send(&client, second));
         sleep(LATER).await;
-        let answers = [first, second, send(&client, later).await];
-        if answers.into_iter().all(|taken| taken) {
-            println!("{ANSWERED_AGAIN}");
+        let accepted = [first, second, send(&client, later).await];
+        if accepted.into_iter().all(|taken| taken) {
+            println!("{COMPLETED_AGAIN}");
         }
     }
 }

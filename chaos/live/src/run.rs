@@ -234,7 +234,7 @@ impl Phase<'_> {
             seed: self.seed,
             size: Size {
                 drivers: self.args.drivers,
-                pulses: self.args.pulses,
+                probes: self.args.pulses,
                 accounts: ACCOUNTS,
             },
             ends_within: match self.fault.expects {
@@ -293,14 +293,14 @@ impl Phase<'_> {
     }
 
     fn measure(&self, context: &FaultContext, round: &Round, outcome: &mut Outcome) {
-        let gap = |pulse: &EventProbe| longest_gap(&pulse.times(), round.began, round.healed);
-        let pulses = &context.workload.pulses;
-        let hit = |pulse: &EventProbe| match pulse.node_before(round.began) {
+        let gap = |probe: &EventProbe| longest_gap(&probe.times(), round.began, round.healed);
+        let probes = &context.workload.probes;
+        let hit = |probe: &EventProbe| match probe.node_before(round.began) {
             Some(node) => round.victims.contains(&node),
             None => true,
         };
-        let (victims, others): (Vec<_>, Vec<_>) = pulses.iter().partition(|pulse| hit(pulse));
-        let longest = |of: &[&Arc<EventProbe>]| of.iter().filter_map(|pulse| gap(pulse)).max();
+        let (victims, others): (Vec<_>, Vec<_>) = probes.iter().partition(|probe| hit(probe));
+        let longest = |of: &[&Arc<EventProbe>]| of.iter().filter_map(|probe| gap(probe)).max();
         let (at_victims, elsewhere) = (longest(&victims), longest(&others));
         let recovery = match self.fault.hits {
             Hits::Nodes => elsewhere.or(at_victims),
@@ -396,8 +396,8 @@ fn missed(violations: &[String]) -> Vec<String> {
 async fn recovered(context: &FaultContext, since: Duration, within: Duration) -> Result<()> {
     let deadline = Instant::now() + within;
     loop {
-        let pulses = &context.workload.pulses;
-        let silent = pulses.iter().filter(|pulse| !pulse.beats_since(since));
+        let probes = &context.workload.probes;
+        let silent = probes.iter().filter(|probe| !probe.beats_since(since));
         let silent = silent.count();
         if silent == 0 && context.workload.shared.completions.beats_since(since) {
             return Ok(());
@@ -405,7 +405,7 @@ async fn recovered(context: &FaultContext, since: Duration, within: Duration) ->
         ensure!(
             Instant::now() < deadline,
             "after {within:?}, {silent} of {} counters get no events, orchestrations complete: {}",
-            pulses.len(),
+            probes.len(),
             context.workload.shared.completions.beats_since(since)
         );
         sleep(LOOK_EVERY).await;

@@ -24,7 +24,7 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use crate::lab::{http, network::NodeIndex, node::GRPC_PORT};
 
 const LOOKS_EVERY: Duration = Duration::from_millis(100);
-const ANSWERS_WITHIN: Duration = Duration::from_millis(400);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(400);
 const CONNECTS_WITHIN: Duration = Duration::from_millis(200);
 /// Number of consecutive failed health checks after which a node counts as gone. A single one may fail because the
 /// machine is busy.
@@ -99,7 +99,7 @@ impl Service {
 async fn look(address: Ipv4Addr, state: watch::Sender<State>) {
     let mut failed = 0;
     loop {
-        let seen = match http::get(address, "/readyz", ANSWERS_WITHIN).await {
+        let seen = match http::get(address, "/readyz", RESPONSE_TIMEOUT).await {
             Ok((200, _)) => State::Ready,
             Ok(_) => State::Alive,
             Err(_) => State::Gone,

@@ -89,7 +89,7 @@ fn cut_and_join(network: &Network, log: &Path) {
     assert!(reaches(network, 0, 2) && reaches(network, 1, 2));
     network.join(0, 1).expect("it is joined");
     wait_until_reached(network, 0, 1);
-    // An answer that does not arrive leaves a connection unopened as well.
+    // A response that does not arrive leaves a connection unopened as well.
     network.cut(1, 0).expect("it is cut");
     assert!(!reaches(network, 0, 1));
     network.join(1, 0).expect("it is joined");

@@ -132,7 +132,7 @@ impl Target {
         timeout(HELLO_MAX, client.hello())
             .await
             .map_err(anyhow::Error::from)
-            .and_then(|answer| answer.map_err(anyhow::Error::from))
+            .and_then(|response| response.map_err(anyhow::Error::from))
             .with_context(|| format!("{} does not respond to Hello", endpoint.url()))?;
         eprintln!("using the server at {}", endpoint.url());
         if is_unoptimized(&endpoint).await == Some(true) {

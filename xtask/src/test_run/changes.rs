@@ -117,7 +117,7 @@ pub(super) fn record(root: &Path, commit: &str) -> Result<()> {
 
 fn git(root: &Path, args: &[&str]) -> Result<String> {
     let mut git = Command::new("git");
-    // Without this, git would answer for a repository that contains an unpacked archive of the sources.
+    // Without this, git would report on a repository that contains an unpacked archive of the sources.
     git.arg("--git-dir=.git").args(args).current_dir(root);
     let output = git.output().context("cannot run git")?;
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -29,7 +29,7 @@ impl Counts {
 
     /// Parses a line of cargo's test harness: `test result: ok. 3 passed; 0 failed; 1 ignored; …`.
     pub(crate) fn from_cargo_line(line: &str) -> Option<Self> {
-        let (_verdict, numbers) = line.strip_prefix("test result: ")?.split_once(". ")?;
+        let (_outcome, numbers) = line.strip_prefix("test result: ")?.split_once(". ")?;
         Self::from_parts(numbers.split("; "))
     }
 

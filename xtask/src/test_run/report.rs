@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     counts::Counts,
-    verdict::{ExpectedSkips, PhaseResult},
+    outcome::{ExpectedSkips, PhaseResult},
 };
 
 /// The times that a phase took.
@@ -40,19 +40,19 @@ impl Report {
     }
 
     /// Prints and records the result of a phase.
-    pub(super) fn add(&mut self, name: &'static str, verdict: PhaseResult, times: Times) {
-        if !verdict.tail.is_empty() {
+    pub(super) fn add(&mut self, name: &'static str, result: PhaseResult, times: Times) {
+        if !result.tail.is_empty() {
             println!(
                 "\n{name} has failed. Its output ends with:\n{}\n",
-                verdict.tail
+                result.tail
             );
         }
         let (elapsed, cpu) = (clock(times.elapsed), clock(times.cpu));
         println!(
             "--- {name}: {} in {elapsed}, with {cpu} of CPU time",
-            verdict.counts
+            result.counts
         );
-        self.phases.push((name, verdict, times));
+        self.phases.push((name, result, times));
     }
 
     pub(super) fn add_not_run(&mut self, name: &'static str) {
@@ -60,14 +60,14 @@ impl Report {
     }
 
     pub(super) fn has_passed(&self) -> bool {
-        let mut verdicts = self.phases.iter().map(|(_, verdict, _)| verdict);
-        verdicts.all(PhaseResult::has_passed)
+        let mut results = self.phases.iter().map(|(_, result, _)| result);
+        results.all(PhaseResult::has_passed)
     }
 
     /// Returns a phase that has skipped a check which CI would not let it skip.
     pub(super) fn unexpectedly_skipped(&self, expected: &ExpectedSkips) -> Option<&'static str> {
         let mut phases = self.phases.iter();
-        let found = phases.find(|(name, verdict, _)| verdict.has_unexpected_skip(name, expected));
+        let found = phases.find(|(name, result, _)| result.has_unexpected_skip(name, expected));
         found.map(|(name, _, _)| *name)
     }
 
@@ -91,28 +91,28 @@ impl Report {
             clock(cpu)
         );
         let mut line = |line: String| writeln!(text, "{line}").expect("a string takes everything");
-        for (name, verdict, times) in &self.phases {
+        for (name, result, times) in &self.phases {
             let (elapsed, cpu) = (clock(times.elapsed), clock(times.cpu));
             line(format!(
                 "{elapsed:>8}{cpu:>8}  {name:<18} {}",
-                verdict.counts
+                result.counts
             ));
         }
         for (name, reason) in &self.left_out {
             line(format!("left out {name}: {reason}"));
         }
-        for (name, verdict, _) in &self.phases {
-            for reason in &verdict.skips {
+        for (name, result, _) in &self.phases {
+            for reason in &result.skips {
                 line(format!("skipped in {name}: {reason}"));
             }
         }
         let failed = self
             .phases
             .iter()
-            .filter(|(_, verdict, _)| !verdict.has_passed());
-        for (name, verdict, _) in failed {
+            .filter(|(_, result, _)| !result.has_passed());
+        for (name, result, _) in failed {
             line(format!("FAILED: {name}"));
-            for failure in &verdict.failures {
+            for failure in &result.failures {
                 line(format!("  {failure}"));
             }
         }
@@ -122,7 +122,7 @@ impl Report {
                 self.not_run.join(", ")
             ));
         }
-        let all = self.phases.iter().map(|(_, verdict, _)| verdict.counts);
+        let all = self.phases.iter().map(|(_, result, _)| result.counts);
         line(
             all.fold(Counts::default(), |sum, more| sum + more)
                 .to_string(),
@@ -157,12 +157,12 @@ mod tests {
             ("rust", &[], true),
         ] {
             let mut report = Report::new(Vec::new());
-            let verdict = PhaseResult {
+            let result = PhaseResult {
                 counts: Counts::ONE_SKIPPED,
                 skips: skips.iter().map(|skip| (*skip).to_owned()).collect(),
                 ..PhaseResult::default()
             };
-            report.add(phase, verdict, times(1, 1));
+            report.add(phase, result, times(1, 1));
             assert!(report.has_passed());
             assert_eq!(
                 report.unexpectedly_skipped(&expected),

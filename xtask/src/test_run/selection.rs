@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn a_variable_that_chooses_one_seed_is_rejected() {
         check_variables(|name| name == "LONGHAUL_CACHE").expect("it changes no test");
-        let error = check_variables(|name| name == "LONGHAUL_SIM_SEED").expect_err("refused");
+        let error = check_variables(|name| name == "LONGHAUL_SIM_SEED").expect_err("rejected");
         assert!(error.to_string().contains("LONGHAUL_SIM_SEED,"), "{error}");
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the workspace's crates and their place in the architecture from the manifests.
+//! Reads the workspace's crates and their position in the architecture from the manifests.
 //!
 //! ```toml
 //! [package.metadata.longhaul]

@@ -48,14 +48,14 @@ impl Syncs {
         let worker = start_worker(server, orchestrators::registry(), Slots::of_each(SLOTS)).await?;
         run_alone(server, WARMUP).await?;
         let before = Progress::of(node.servers()).await?.entries();
-        let figures = run_alone(server, MEASURED).await?;
+        let measured = run_alone(server, MEASURED).await?;
         let entries = Progress::of(node.servers()).await?.entries() - before;
         worker.stop().await;
         node.stop().await?;
         let delay_ms = delay.as_secs_f64() * 1e3;
         Ok(Self {
             delay_ms,
-            in_a_row: rounded(figures.latency.p50 / delay_ms),
+            in_a_row: rounded(measured.latency.p50 / delay_ms),
             log_entries: rounded(entries as f64 / MEASURED as f64),
         })
     }
@@ -109,7 +109,7 @@ impl RoundTrips {
 async fn median_ms(server: &ScratchServer) -> anyhow::Result<f64> {
     let worker = start_worker(server, orchestrators::registry(), Slots::of_each(SLOTS)).await?;
     run_alone(server, WARMUP).await?;
-    let figures = run_alone(server, MEASURED).await?;
+    let measured = run_alone(server, MEASURED).await?;
     worker.stop().await;
-    Ok(figures.latency.p50)
+    Ok(measured.latency.p50)
 }

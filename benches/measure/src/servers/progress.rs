@@ -66,9 +66,9 @@ pub(crate) async fn metrics(port: u16) -> anyhow::Result<String> {
     stream
         .write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")
         .await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    let (_, page) = answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    let (_, page) = response
         .split_once("\r\n\r\n")
         .context("the response with the metrics is not valid HTTP")?;
     Ok(page.to_owned())

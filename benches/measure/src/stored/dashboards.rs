@@ -87,8 +87,8 @@ impl Dashboards {
             Page::OfCluster(name) => (name, format!("/api/v1/{name}"), &[]),
             Page::OfHub(name) => (name, self.api.in_hub(&[name]), &[]),
         };
-        let answer = timeout(self.timeout, self.api.get::<Value>(&path, parameters)).await;
-        let outcome = match answer {
+        let response = timeout(self.timeout, self.api.get::<Value>(&path, parameters)).await;
+        let outcome = match response {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(rejected)) => Err(Failure::of_kind(format!("{kind}: {rejected}"))),
             Err(_) => Err(Failure::of_kind(format!("{kind}: timeout"))),

@@ -124,27 +124,27 @@ struct CallChange {
 
 impl Phase {
     pub(super) fn of(
-        figures: &Measurements,
+        measured: &Measurements,
         empty_call: Option<empty_call::Report>,
         pages: Option<Calls>,
         gets: Option<Calls>,
     ) -> Self {
-        let cpu_us = figures.us_each(figures.server_cpu_s);
+        let cpu_us = measured.us_each(measured.server_cpu_s);
         let queries_are_clean = [&pages, &gets]
             .into_iter()
             .flatten()
             .all(|calls| calls.failures.is_empty() && !calls.latency_ms.is_empty());
         Self {
-            orchestrations: figures.completed,
-            orchestrations_per_s: figures.per_s(),
-            latency_ms: figures.latency.clone(),
-            errors: figures.errors.clone(),
+            orchestrations: measured.completed,
+            orchestrations_per_s: measured.per_s(),
+            latency_ms: measured.latency.clone(),
+            errors: measured.errors.clone(),
             server_cpu_us_per_orchestration: cpu_us,
             empty_call,
             units_per_orchestration: cpu_us
                 .zip(empty_call)
                 .and_then(|(cpu_us, unit)| ratio(cpu_us, unit.cpu_us)),
-            is_clean: figures.is_clean() && queries_are_clean,
+            is_clean: measured.is_clean() && queries_are_clean,
             pages,
             gets,
         }
@@ -430,7 +430,7 @@ mod tests {
     }
 
     fn phase(per_s: f64, cpu_us: f64, pages: Option<Calls>) -> Phase {
-        let figures = Measurements {
+        let measured = Measurements {
             elapsed: Duration::from_secs(1),
             completed: per_s as u64,
             latency: latency(2.0, 8.0),
@@ -449,7 +449,7 @@ mod tests {
             calls_per_s: 30_000.0,
             in_flight: 256,
         };
-        Phase::of(&figures, Some(unit), pages, None)
+        Phase::of(&measured, Some(unit), pages, None)
     }
 
     #[test]

@@ -106,11 +106,11 @@ pub(super) fn disordered(record: &Record) -> Vec<String> {
             .filter(|(_, raised)| raised.acknowledged || record.has_one_node)
             .map(|(nth, raised)| (&raised.event, nth))
             .collect();
-        let places: Vec<(usize, &String)> = events
+        let positions: Vec<(usize, &String)> = events
             .iter()
             .filter_map(|event| Some((*order.get(event)?, event)))
             .collect();
-        let late = places.windows(2).filter(|pair| pair[0].0 > pair[1].0);
+        let late = positions.windows(2).filter(|pair| pair[0].0 > pair[1].0);
         violations.extend(
             late.map(|pair| format!("{counter} received {} after {}", pair[1].1, pair[0].1)),
         );

@@ -62,13 +62,13 @@ pub(super) fn outcomes(record: &Record) -> Vec<String> {
 fn asked(instance: &Instance) -> Asked {
     let mut asked = Asked::new();
     for event in &instance.history {
-        let Some((kind, name, place)) = event.event_type.as_ref().and_then(|kind| {
-            let (name, key, place) = part(event, kind)?;
-            Some((name, key, place))
+        let Some((kind, name, index)) = event.event_type.as_ref().and_then(|kind| {
+            let (name, key, index) = part(event, kind)?;
+            Some((name, key, index))
         }) else {
             continue;
         };
-        asked.entry((kind, name)).or_default()[place] += 1;
+        asked.entry((kind, name)).or_default()[index] += 1;
     }
     asked
 }
@@ -129,9 +129,9 @@ fn due(history: &[HistoryEvent], timer_id: i32) -> Option<prost_types::Timestamp
 /// Each history that was read must begin with the one read before it, up to the final history.
 pub(super) fn rewritten(record: &Record) -> Vec<String> {
     let mut seen: BTreeMap<&str, Vec<&[HistoryEvent]>> = BTreeMap::new();
-    for sighting in &record.sightings {
-        let of_instance = seen.entry(&sighting.instance_id).or_default();
-        of_instance.push(&sighting.history);
+    for observation in &record.observations {
+        let of_instance = seen.entry(&observation.instance_id).or_default();
+        of_instance.push(&observation.history);
     }
     for instance in record.everything() {
         if let Some(seen) = seen.get_mut(instance.id.as_str()) {

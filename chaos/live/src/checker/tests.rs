@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{broken, run_again, too_little_load};
 use crate::{
-    record::{Addition, Effect, Instance, Raised, Record, Sighting, Signal, Tally},
+    record::{Addition, Effect, Instance, Observation, Raised, Record, Signal, Tally},
     workload::shapes::{LAST_EVENT, Shape, relayed},
 };
 
@@ -115,7 +115,7 @@ fn transfer() -> Instance {
         request_id: "call".to_owned(),
         ..EntityOperationCalledEvent::default()
     };
-    let answered = EntityOperationCompletedEvent {
+    let completed = EntityOperationCompletedEvent {
         request_id: "call".to_owned(),
         ..EntityOperationCompletedEvent::default()
     };
@@ -125,7 +125,7 @@ fn transfer() -> Instance {
         event(-1, 1, EventType::EntityLockGranted(granted)),
         event(2, 1, EventType::EntityOperationCalled(called)),
         turn(1),
-        event(-1, 1, EventType::EntityOperationCompleted(answered)),
+        event(-1, 1, EventType::EntityOperationCompleted(completed)),
     ];
     let shape = Shape::Transfer {
         from: "@account@a".to_owned(),
@@ -219,7 +219,7 @@ fn sound() -> Record {
     let (out, into) = (moved.next().unwrap().1, moved.next().unwrap().1);
     let all_relayed = from_relay(&[0, 1, 2, 3, 4, 5]);
     let fan = fan();
-    let sighting = Sighting {
+    let observation = Observation {
         instance_id: fan.id.clone(),
         history: fan.history[..2].to_vec(),
     };
@@ -266,7 +266,7 @@ fn sound() -> Record {
             ("@account@b".to_owned(), tally(&[into])),
         ]
         .into(),
-        sightings: vec![sighting],
+        observations: vec![observation],
         ..Record::default()
     }
 }
@@ -475,12 +475,12 @@ fn early_timers_are_noticed() {
 
 #[test]
 fn histories_that_change_or_shrink_are_noticed() {
-    let changed = after(|record| record.sightings[0].history[1].event_id = 7);
+    let changed = after(|record| record.observations[0].history[1].event_id = 7);
     assert_eq!(changed, ["histories only grow"]);
     let shrunk = after(|record| {
-        let mut longer = record.sightings[0].clone();
+        let mut longer = record.observations[0].clone();
         longer.history = record.instances[FAN].history[..4].to_vec();
-        record.sightings.insert(0, longer);
+        record.observations.insert(0, longer);
     });
     assert_eq!(shrunk, ["histories only grow"]);
 }

@@ -22,7 +22,7 @@ mod r3_replaced;
 mod tracing_syscalls;
 mod w1_worker_killed;
 mod w2_zombie_worker;
-mod w3_answered_again;
+mod w3_repeated_completions;
 
 use anyhow::Result;
 use futures::future::BoxFuture;
@@ -142,7 +142,7 @@ pub const FAULTS: [Fault; 22] = [
     r3_replaced::FAULT,
     w1_worker_killed::FAULT,
     w2_zombie_worker::FAULT,
-    w3_answered_again::FAULT,
+    w3_repeated_completions::FAULT,
     control::FAULT,
 ];
 

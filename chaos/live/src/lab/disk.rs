@@ -30,20 +30,20 @@ pub(super) fn images(id: RunId, node: NodeIndex, directory: &Path) -> [PathBuf; 
 /// Storage for one node's data.
 #[derive(Debug)]
 pub struct Disk {
-    place: PathBuf,
+    path: PathBuf,
     image: Option<PathBuf>,
 }
 
 impl Disk {
-    /// Creates an ext4 image at `image`, and mounts it at `place`.
+    /// Creates an ext4 image at `image`, and mounts it at `path`.
     ///
     /// # Errors
     /// If that is not permitted. Nothing is left behind then.
-    pub fn image(place: PathBuf, image: PathBuf) -> Result<Self> {
-        fs::create_dir_all(&place)?;
+    pub fn image(path: PathBuf, image: PathBuf) -> Result<Self> {
+        fs::create_dir_all(&path)?;
         fs::File::create(&image)?.set_len(IMAGE_BYTES)?;
         let disk = Self {
-            place,
+            path,
             image: Some(image.clone()),
         };
         run("mkfs.ext4", &["-q", "-F", shown(&image)?])?;
@@ -55,9 +55,9 @@ impl Disk {
     ///
     /// # Errors
     /// If it cannot be created.
-    pub fn directory(place: PathBuf) -> Result<Self> {
-        fs::create_dir_all(&place)?;
-        Ok(Self { place, image: None })
+    pub fn directory(path: PathBuf) -> Result<Self> {
+        fs::create_dir_all(&path)?;
+        Ok(Self { path, image: None })
     }
 
     /// Returns whether it is an image, which can be full or lose power.
@@ -70,13 +70,13 @@ impl Disk {
     /// # Errors
     /// If the file system cannot be queried.
     pub fn is_half_full(&self) -> Result<bool> {
-        let size = rustix::fs::statvfs(&self.place)?;
+        let size = rustix::fs::statvfs(&self.path)?;
         Ok(self.is_own() && size.f_bfree < size.f_blocks / 2)
     }
 
     /// Returns the directory for data.
     pub fn path(&self) -> &Path {
-        &self.place
+        &self.path
     }
 
     /// Simulates a loss of power: data that was not synced is lost. Processes that use the disk must be stopped; `kill`
@@ -89,11 +89,11 @@ impl Disk {
             .image
             .as_ref()
             .context("this disk has no power of its own")?;
-        run("python3", &["-c", LOSE_POWER, shown(&self.place)?])?;
-        let probe = fs::write(self.place.join("probe"), b"probe");
+        run("python3", &["-c", LOSE_POWER, shown(&self.path)?])?;
+        let probe = fs::write(self.path.join("probe"), b"probe");
         ensure!(probe.is_err(), "{} still has power", image.display());
         kill()?;
-        run("umount", &[shown(&self.place)?])?;
+        run("umount", &[shown(&self.path)?])?;
         self.mount()
     }
 
@@ -106,7 +106,7 @@ impl Disk {
             self.is_own(),
             "filling the machine's own disk would hurt others"
         );
-        let ballast = self.place.join(BALLAST);
+        let ballast = self.path.join(BALLAST);
         let mut ballast = fs::OpenOptions::new()
             .append(true)
             .create(true)
@@ -131,23 +131,23 @@ impl Disk {
     /// # Errors
     /// If the ballast cannot be removed.
     pub fn free(&self) -> Result<()> {
-        fs::remove_file(self.place.join(BALLAST)).context("the ballast")
+        fs::remove_file(self.path.join(BALLAST)).context("the ballast")
     }
 
     fn mount(&self) -> Result<()> {
         let Some(image) = &self.image else {
-            bail!("{} is not mounted", self.place.display());
+            bail!("{} is not mounted", self.path.display());
         };
-        run("mount", &["-o", "loop", shown(image)?, shown(&self.place)?])?;
+        run("mount", &["-o", "loop", shown(image)?, shown(&self.path)?])?;
         Ok(())
     }
 
     fn is_mounted(&self) -> bool {
         let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let place = self.place.to_string_lossy();
+        let path = self.path.to_string_lossy();
         mounts
             .lines()
-            .any(|line| line.split(' ').nth(1) == Some(place.as_ref()))
+            .any(|line| line.split(' ').nth(1) == Some(path.as_ref()))
     }
 }
 
@@ -155,7 +155,7 @@ impl Drop for Disk {
     fn drop(&mut self) {
         if let Some(image) = &self.image {
             if self.is_mounted() {
-                undo("umount", &["-l", &self.place.to_string_lossy()]);
+                undo("umount", &["-l", &self.path.to_string_lossy()]);
             }
             let _ = fs::remove_file(image);
         }

@@ -20,8 +20,8 @@ pub const PORT: u16 = 9090;
 /// # Errors
 /// If there is no response in time.
 pub async fn get(address: Ipv4Addr, path: &str, within: Duration) -> Result<(u16, String)> {
-    let answer = timeout(within, ask(address, path)).await??;
-    let (head, body) = answer
+    let response = timeout(within, ask(address, path)).await??;
+    let (head, body) = response
         .split_once("\r\n\r\n")
         .context("the response is not HTTP")?;
     let status = head
@@ -35,7 +35,7 @@ async fn ask(address: Ipv4Addr, path: &str) -> Result<String> {
     let mut stream = TcpStream::connect(SocketAddr::from((address, PORT))).await?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }

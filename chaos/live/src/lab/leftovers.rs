@@ -51,8 +51,8 @@ fn is_abandoned(directory: &Path) -> bool {
 
 fn take_down(id: RunId, directory: &Path) {
     drop(Network::abandoned(id, NODES_MAX));
-    for place in mounted_below(directory) {
-        undo("umount", &["-l", &place.to_string_lossy()]);
+    for mount_point in mounted_below(directory) {
+        undo("umount", &["-l", &mount_point.to_string_lossy()]);
     }
     for node in 0..NODES_MAX {
         for image in disk::images(id, node, directory) {
@@ -67,10 +67,10 @@ fn take_down(id: RunId, directory: &Path) {
 
 fn mounted_below(directory: &Path) -> Vec<PathBuf> {
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let places = mounts.lines().filter_map(|line| line.split(' ').nth(1));
-    places
+    let mount_points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
+    mount_points
         .map(PathBuf::from)
-        .filter(|place| place.starts_with(directory))
+        .filter(|mount_point| mount_point.starts_with(directory))
         .collect()
 }
 

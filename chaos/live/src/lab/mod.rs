@@ -227,18 +227,18 @@ fn network(id: RunId, plan: &Plan) -> Network {
 }
 
 fn disk(id: RunId, index: NodeIndex, directory: &Path, plain: bool) -> Result<Disk> {
-    let place = directory.join(format!("n{index}"));
+    let path = directory.join(format!("n{index}"));
     if plain {
-        return Disk::directory(place);
+        return Disk::directory(path);
     }
     let [in_memory, on_disk] = disk::images(id, index, directory);
     let has_memory = in_memory.parent().is_some_and(Path::is_dir);
     let image = if has_memory { in_memory } else { on_disk };
-    match Disk::image(place.clone(), image) {
+    match Disk::image(path.clone(), image) {
         Ok(disk) => Ok(disk),
         Err(why) => {
             println!("no disk image for node {index}, so faults of its disk are skipped: {why:#}");
-            Disk::directory(place)
+            Disk::directory(path)
         }
     }
 }

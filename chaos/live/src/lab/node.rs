@@ -19,12 +19,12 @@ use crate::command::{self, run};
 pub const GRPC_PORT: u16 = 8080;
 /// Port for other nodes.
 pub const PEER_PORT: u16 = 7070;
-/// How long a worker may leave pings unanswered before others get its work. Shorter than the default, so that a round
+/// How long a worker may fail to respond to pings before others get its work. Shorter than the default, so that a round
 /// of W2 takes less time.
 pub const BUSY_WORKER_TIMEOUT: Duration = Duration::from_secs(40);
 
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-const ANSWERS_WITHIN: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Settings that all nodes of a cluster share.
 #[derive(Debug, Clone)]
@@ -189,7 +189,7 @@ impl Node {
     pub async fn ready(&mut self, within: Duration) -> Result<()> {
         let address = self.address;
         let probe = || async move {
-            let (status, page) = http::get(address, "/readyz", ANSWERS_WITHIN).await?;
+            let (status, page) = http::get(address, "/readyz", RESPONSE_TIMEOUT).await?;
             ensure!(status == 200, "{status}: {page}");
             Ok(())
         };
@@ -203,8 +203,8 @@ impl Node {
 
     /// Returns the partitions that it reports to lead; none if it does not respond.
     pub async fn led(&self) -> BTreeSet<u32> {
-        let answer = http::get(self.address, "/metrics", ANSWERS_WITHIN).await;
-        answer.map_or_else(|_| BTreeSet::new(), |(_, page)| led_partitions(&page))
+        let response = http::get(self.address, "/metrics", RESPONSE_TIMEOUT).await;
+        response.map_or_else(|_| BTreeSet::new(), |(_, page)| led_partitions(&page))
     }
 
     /// Returns its report about the whole cluster, as JSON.

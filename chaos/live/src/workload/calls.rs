@@ -18,13 +18,13 @@ const ATTEMPTS: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 /// Timeout of one attempt.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Outcome of one attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Attempt<T> {
     /// The response.
-    Answered(T),
+    Succeeded(T),
     /// It may or may not have been applied, and SDKs retry it.
     Unavailable(String),
     /// It may or may not have been applied, and SDKs return the error to their caller.
@@ -97,8 +97,8 @@ impl Caller {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        match timeout(ANSWERED_WITHIN, call(self.client.clone())).await {
-            Ok(Ok(answer)) => Attempt::Answered(answer),
+        match timeout(ATTEMPT_TIMEOUT, call(self.client.clone())).await {
+            Ok(Ok(response)) => Attempt::Succeeded(response),
             Ok(Err(error)) => judged(&error),
             Err(_) => Attempt::InDoubt("no answer".to_owned()),
         }
@@ -137,13 +137,13 @@ impl Caller {
         let deadline = Instant::now() + within;
         loop {
             match self.call(&call).await {
-                Attempt::Answered(answer) => return Ok(answer),
+                Attempt::Succeeded(response) => return Ok(response),
                 Attempt::Rejected(code, why) if !self.tolerates.contains(&code) => {
                     return Err(Insisted::Rejected(code, why));
                 }
                 Attempt::Rejected(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
                     if Instant::now() > deadline {
-                        return Err(Insisted::Unanswered(why));
+                        return Err(Insisted::NoResponse(why));
                     }
                 }
             }
@@ -165,7 +165,7 @@ impl Caller {
     /// Counts an error that an SDK returns to its caller.
     fn shown<T>(&self, outcome: Attempt<T>) -> Attempt<T> {
         match &outcome {
-            Attempt::Answered(_) => {}
+            Attempt::Succeeded(_) => {}
             Attempt::Unavailable(what) | Attempt::InDoubt(what) => self.errors.lock().show(what),
             Attempt::Rejected(code, _) => self.errors.lock().show(&format!("{code:?}")),
         }
@@ -179,7 +179,7 @@ pub enum Insisted {
     /// The server rejected it.
     Rejected(Code, String),
     /// There was no response in time.
-    Unanswered(String),
+    NoResponse(String),
 }
 
 /// Classifies an error as SDKs do.
@@ -199,14 +199,17 @@ fn judged<T>(error: &CallError) -> Attempt<T> {
 }
 
 fn is_broken_connection(error: &CallError) -> bool {
-    const SIGNS: [&str; 4] = [
+    const SYMPTOMS: [&str; 4] = [
         "transport error",
         "h2 protocol error",
         "connection",
         "operation was canceled",
     ];
     let local = matches!(error.code, Code::Unknown | Code::Internal | Code::Cancelled);
-    local && SIGNS.iter().any(|sign| error.message.contains(sign))
+    local
+        && SYMPTOMS
+            .iter()
+            .any(|symptom| error.message.contains(symptom))
 }
 
 #[cfg(test)]

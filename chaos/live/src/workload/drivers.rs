@@ -16,7 +16,7 @@ use super::{
     event_probes::raise,
     shapes::Shape,
 };
-use crate::{record::Sighting, rng::Rng};
+use crate::{record::Observation, rng::Rng};
 
 /// Timeout of one call that waits for an instance. Then the call is repeated.
 const WAITS_FOR: Duration = Duration::from_secs(5);
@@ -120,7 +120,7 @@ pub(super) async fn wait(shared: &Shared, client: &Caller, id: &str) {
         match waited {
             Ok(Completion::Ended) => return,
             // Faults may break one call after another. The end of the workload limits the time.
-            Ok(Completion::NotYet) | Err(Insisted::Unanswered(_)) => {}
+            Ok(Completion::NotYet) | Err(Insisted::NoResponse(_)) => {}
             Ok(Completion::Absent) => {
                 let mut seen = shared.seen.lock();
                 seen.stale_reads
@@ -141,7 +141,7 @@ enum Completion {
 async fn completion(client: Client, id: String) -> Result<Completion, longhaul_client::CallError> {
     let waiting = client.wait_for_completion(&id, Detail::Summary);
     match timeout(WAITS_FOR, waiting).await {
-        Ok(answer) => Ok(answer?.map_or(Completion::Absent, |_| Completion::Ended)),
+        Ok(response) => Ok(response?.map_or(Completion::Absent, |_| Completion::Ended)),
         Err(_) => Ok(Completion::NotYet),
     }
 }
@@ -153,7 +153,7 @@ async fn check_it_is_there(shared: &Shared, reader: &Caller, id: &str) {
             async move { client.get(&id, Detail::Summary).await }
         })
         .await;
-    if let Attempt::Answered(None) = read {
+    if let Attempt::Succeeded(None) = read {
         let node = reader.node();
         let stale = format!("{id} is acknowledged, but not there for a client of {node:?}");
         shared.seen.lock().stale_reads.push(stale);
@@ -168,7 +168,7 @@ async fn look_at_history(shared: &Shared, reader: &Caller, id: &str) {
         })
         .await;
     match read {
-        Attempt::Answered(history) => shared.seen.lock().sightings.push(Sighting {
+        Attempt::Succeeded(history) => shared.seen.lock().observations.push(Observation {
             instance_id: id.to_owned(),
             history,
         }),

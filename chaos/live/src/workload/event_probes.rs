@@ -56,8 +56,8 @@ impl EventProbe {
 }
 
 /// Sends events to one counter after another until the workload stops.
-pub async fn beat(shared: Arc<Shared>, nth: usize, client: Caller, pulse: Arc<EventProbe>) {
-    let acknowledged = || pulse.beat(shared.began.elapsed(), client.node());
+pub async fn beat(shared: Arc<Shared>, nth: usize, client: Caller, probe: Arc<EventProbe>) {
+    let acknowledged = || probe.beat(shared.began.elapsed(), client.node());
     let mut turn = 0_u64;
     while !shared.stop.is_cancelled() {
         turn += 1;
@@ -105,7 +105,7 @@ pub(super) async fn raise(
                     .during(async move { client.raise_event(&id, EVENT, Some(carried)).await })
             })
             .await;
-        let acknowledged = matches!(outcome, Attempt::Answered(()));
+        let acknowledged = matches!(outcome, Attempt::Succeeded(()));
         let rejected = matches!(outcome, Attempt::Rejected(..));
         if !rejected {
             shared.seen.lock().raised.push(Raised {
@@ -115,7 +115,7 @@ pub(super) async fn raise(
             });
         }
         match client.counted(attempt, outcome) {
-            Attempt::Answered(()) => return true,
+            Attempt::Succeeded(()) => return true,
             // An attempt without a response has ended the counter.
             Attempt::Rejected(Code::FailedPrecondition, _) if number.is_none() && attempt > 1 => {
                 return false;
@@ -127,7 +127,7 @@ pub(super) async fn raise(
             Attempt::Rejected(_, why) | Attempt::Unavailable(why) | Attempt::InDoubt(why) => {
                 if Instant::now() > deadline {
                     let what = format!("event to {id}");
-                    shared.note(&what, &Insisted::Unanswered(why));
+                    shared.note(&what, &Insisted::NoResponse(why));
                     return false;
                 }
             }

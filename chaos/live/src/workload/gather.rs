@@ -44,7 +44,7 @@ pub async fn gather(shared: &Shared, nodes: usize, workers: &Workers) -> Result<
         effects: Ledger::read(workers.ledger())?,
         lost_workers: workers.lost().clone(),
         entities,
-        sightings: seen.sightings,
+        observations: seen.observations,
         stale_reads: seen.stale_reads,
         rejections: seen.rejections,
         unfinished: seen.unfinished,
@@ -156,7 +156,7 @@ impl Reader<'_> {
         F: Future<Output = Result<T, longhaul_client::CallError>>,
     {
         match self.client.insist(self.shared.ends_within, call).await {
-            Ok(answer) => Ok(Some(answer)),
+            Ok(response) => Ok(Some(response)),
             Err(Insisted::Rejected(Code::NotFound, _)) => Ok(None),
             Err(failure) => Err(anyhow!("cannot read the final states: {failure:?}")),
         }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! drivers ─ start orchestrations, read them through another node, wait for their end
-//! pulses  ─ raise one event after another; the acknowledgements show when the nodes serve
+//! probes  ─ raise one event after another; the acknowledgements show when the nodes serve
 //! signals ─ add to entities                 all ──► Seen ──► record::Record, with the final states of the nodes
 //! ```
 
@@ -29,7 +29,7 @@ use tokio::time::{Instant as TokioInstant, timeout_at};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::{
-    record::{Raised, Sighting, Signal},
+    record::{Observation, Raised, Signal},
     service::Service,
 };
 use calls::{Caller, Insisted, SharedErrors};
@@ -47,7 +47,7 @@ pub struct Size {
     /// Number of orchestrations at a time.
     pub drivers: usize,
     /// Number of counters that get events.
-    pub pulses: usize,
+    pub probes: usize,
     /// Number of entities.
     pub accounts: usize,
 }
@@ -93,7 +93,7 @@ pub struct Seen {
     /// Acknowledged signals.
     pub signals: Vec<Signal>,
     /// Histories that were read during the run.
-    pub sightings: Vec<Sighting>,
+    pub observations: Vec<Observation>,
     /// Reads that missed an acknowledged start.
     pub stale_reads: Vec<String>,
     /// Rejections of calls that the fault does not explain.
@@ -133,7 +133,7 @@ impl Shared {
             Insisted::Rejected(code, why) => {
                 seen.rejections.push(format!("{what}: {code:?}: {why}"))
             }
-            Insisted::Unanswered(why) => seen.unfinished.push(format!("{what}: {why}")),
+            Insisted::NoResponse(why) => seen.unfinished.push(format!("{what}: {why}")),
         }
     }
 }
@@ -144,7 +144,7 @@ pub struct Workload {
     /// State that its parts share.
     pub shared: Arc<Shared>,
     /// Acknowledgements of events, by counter.
-    pub pulses: Vec<Arc<EventProbe>>,
+    pub probes: Vec<Arc<EventProbe>>,
     jobs: Vec<Job>,
 }
 
@@ -157,7 +157,7 @@ impl Workload {
         let shared = Arc::new(shared);
         let mut workload = Self {
             shared: Arc::clone(&shared),
-            pulses: Vec::new(),
+            probes: Vec::new(),
             jobs: Vec::new(),
         };
         for nth in 0..shared.size.drivers {
@@ -167,13 +167,13 @@ impl Workload {
                 drivers::drive(Arc::clone(&shared), nth, clients),
             );
         }
-        for nth in 0..shared.size.pulses {
-            let pulse = Arc::<EventProbe>::default();
-            workload.pulses.push(Arc::clone(&pulse));
+        for nth in 0..shared.size.probes {
+            let probe = Arc::<EventProbe>::default();
+            workload.probes.push(Arc::clone(&probe));
             let client = shared.caller(nth).await?;
             workload.run(
                 format!("pulse {nth}"),
-                event_probes::beat(Arc::clone(&shared), nth, client, pulse),
+                event_probes::beat(Arc::clone(&shared), nth, client, probe),
             );
         }
         let client = shared.caller(0).await?;
@@ -191,7 +191,7 @@ impl Workload {
 
     /// Returns the number of acknowledged events so far.
     pub fn acknowledged(&self) -> usize {
-        self.pulses.iter().map(|pulse| pulse.count()).sum()
+        self.probes.iter().map(|probe| probe.count()).sum()
     }
 
     /// Starts nothing new, and waits until all work has ended. Records the work that does not end in time.

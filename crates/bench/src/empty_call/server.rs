@@ -36,11 +36,11 @@ impl tower::Service<http::Request<Body>> for EmptyService {
     }
 
     fn call(&mut self, call: http::Request<Body>) -> Self::Future {
-        let answer =
+        let handler =
             tower::service_fn(|_: Request<()>| async { Ok::<_, Status>(Response::new(())) });
         async move {
             Ok(Grpc::new(ProstCodec::<(), ()>::default())
-                .unary(answer, call)
+                .unary(handler, call)
                 .await)
         }
         .boxed()

@@ -145,7 +145,7 @@ impl Settled {
     }
 
     pub(super) fn text(&self) -> String {
-        let verdict = match self.right {
+        let outcome = match self.right {
             true => "correct",
             false => "WRONG",
         };
@@ -154,7 +154,7 @@ impl Settled {
             queued => format!(", {queued} still queued"),
         };
         format!(
-            "{} operations applied, {} acknowledged, {} requested: {verdict}{left}, {:.0} ms after the load",
+            "{} operations applied, {} acknowledged, {} requested: {outcome}{left}, {:.0} ms after the load",
             self.applied, self.acknowledged, self.asked, self.behind_ms
         )
     }

@@ -15,7 +15,7 @@ const OTHER: &str = "other";
 #[derive(Debug, Serialize)]
 pub(super) struct NodeCost {
     pid: u32,
-    /// Whether the process exited during the window, which leaves the other figures incomplete.
+    /// Whether the process exited during the window, which leaves the other measurements incomplete.
     exited: bool,
     cpu_us_per_orchestration: Option<f64>,
     /// The sum over [`STORAGE_KINDS`].

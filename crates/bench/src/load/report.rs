@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::{
     args::RunArgs,
     entities::Settled,
-    figures::{Errors, Latency, Measurements},
+    measurements::{Errors, Latency, Measurements},
     node_cost::NodeCost,
     timeline::Interval,
 };
@@ -80,15 +80,15 @@ impl Report {
         args: &RunArgs,
         target: &Target,
         rss_before_bytes: Option<u64>,
-        figures: &Measurements,
+        measured: &Measurements,
         entities: Option<Settled>,
         empty_call: Option<empty_call::Report>,
         details: Details,
     ) -> Self {
-        let seconds = figures.elapsed.as_secs_f64();
-        let done = figures.done;
-        let cpu_us_per_orchestration = figures.us_each(figures.server_cpu_s);
-        let cpu_us_per_action = figures
+        let seconds = measured.elapsed.as_secs_f64();
+        let done = measured.done;
+        let cpu_us_per_orchestration = measured.us_each(measured.server_cpu_s);
+        let cpu_us_per_action = measured
             .server_cpu_s
             .zip(done)
             .and_then(|(cpu_s, done)| ratio(cpu_s * 1e6, done.actions as f64));
@@ -128,12 +128,12 @@ impl Report {
             },
             endpoint: target.endpoint.url().to_owned(),
             spawned: target.is_scratch(),
-            orchestrations: figures.completed,
-            orchestrations_per_s: figures.per_s().unwrap_or(0.0),
+            orchestrations: measured.completed,
+            orchestrations_per_s: measured.per_s().unwrap_or(0.0),
             actions: done.map(|done| done.actions),
             actions_per_s,
-            latency_ms: figures.latency.clone(),
-            errors: figures.errors.clone(),
+            latency_ms: measured.latency.clone(),
+            errors: measured.errors.clone(),
             operations_per_s: done
                 .filter(|_| entities.is_some())
                 .and_then(|done| ratio(done.operations as f64, seconds)),
@@ -144,18 +144,20 @@ impl Report {
                 pid: process.pid,
                 cpu_us_per_orchestration,
                 cpu_us_per_action,
-                cpu_cores: figures.server_cpu_s.and_then(|cpu_s| ratio(cpu_s, seconds)),
+                cpu_cores: measured
+                    .server_cpu_s
+                    .and_then(|cpu_s| ratio(cpu_s, seconds)),
                 rss_before_bytes,
-                rss_after_bytes: figures.server_rss_bytes,
+                rss_after_bytes: measured.server_rss_bytes,
             }),
-            client_cpu_us_per_orchestration: figures.us_each(figures.client_cpu_s),
+            client_cpu_us_per_orchestration: measured.us_each(measured.client_cpu_s),
             empty_call,
             units_per_orchestration: in_units(cpu_us_per_orchestration),
             units_per_action: in_units(cpu_us_per_action),
-            orchestrations_to_empty_calls: to_empty_calls(figures.per_s()),
+            orchestrations_to_empty_calls: to_empty_calls(measured.per_s()),
             actions_to_empty_calls: to_empty_calls(actions_per_s),
             details,
-            is_clean: figures.is_clean(),
+            is_clean: measured.is_clean(),
         }
     }
 }

@@ -56,7 +56,7 @@ impl PhaseResult {
         output: &str,
         expected: Option<&ExpectedSkips>,
     ) -> Self {
-        let mut verdict = match counts {
+        let mut result = match counts {
             Ok(counts) => Self {
                 counts,
                 ..Self::default()
@@ -68,54 +68,54 @@ impl PhaseResult {
             .map(str::trim)
             .filter(|line| names_failed_test(line));
         let failed_tests = failed_tests.take(NAMED_FAILURES_MAX).map(str::to_owned);
-        if !verdict.has_passed() {
-            verdict.failures.extend(failed_tests);
+        if !result.has_passed() {
+            result.failures.extend(failed_tests);
         }
-        verdict.skips = output.lines().filter_map(skip_reason).collect();
-        let named = verdict.skips.len() as u64;
-        let unnamed = verdict.counts.skipped.saturating_sub(named);
-        verdict.counts.skipped = named + unnamed;
+        result.skips = output.lines().filter_map(skip_reason).collect();
+        let named = result.skips.len() as u64;
+        let unnamed = result.counts.skipped.saturating_sub(named);
+        result.counts.skipped = named + unnamed;
 
         let Counts {
             passed,
             failed,
             skipped,
-        } = verdict.counts;
+        } = result.counts;
         let is_wholly_skipped = passed == 0 && skipped > 0;
         if failed == 0 && !is_wholly_skipped && passed + skipped < phase.checks_min {
-            verdict.fail(format!(
+            result.fail(format!(
                 "ran {} checks instead of at least {}; if tests were removed on purpose, lower the number in the table of phases",
                 passed + skipped,
                 phase.checks_min
             ));
         }
         if let Some(expected) = expected {
-            for reason in verdict.skips.clone() {
+            for reason in result.skips.clone() {
                 if !expected.has(phase.name, &reason) {
-                    verdict.fail(format!(
+                    result.fail(format!(
                         "skip that {} does not list: {reason}",
                         super::EXPECTED_SKIPS
                     ));
                 }
             }
             if unnamed > 0 {
-                verdict.fail(format!(
+                result.fail(format!(
                     "{unnamed} checks were skipped without a line `{SKIPPED}reason`"
                 ));
             }
         }
-        if !verdict.has_passed() {
+        if !result.has_passed() {
             let lines = Vec::from_iter(output.lines().filter(|line| !line.ends_with(" ... ok")));
-            verdict.tail = lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n");
+            result.tail = lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n");
         }
-        verdict
+        result
     }
 
-    /// Returns the verdict of a phase that could not run to its end.
+    /// Returns the result of a phase that could not run to its end.
     pub(super) fn of_error(error: Error) -> Self {
-        let mut verdict = Self::default();
-        verdict.fail(format!("{error:#}"));
-        verdict
+        let mut result = Self::default();
+        result.fail(format!("{error:#}"));
+        result
     }
 
     pub(super) fn has_passed(&self) -> bool {
@@ -166,9 +166,9 @@ mod tests {
             .find_map(Counts::from_suite_line)
             .expect("counts");
         let expected = expected.map(ExpectedSkips::parse);
-        let verdict = PhaseResult::of(&phase, Ok(counts), output, expected.as_ref());
-        assert_eq!(verdict.has_passed(), verdict.failures.is_empty());
-        verdict.failures
+        let result = PhaseResult::of(&phase, Ok(counts), output, expected.as_ref());
+        assert_eq!(result.has_passed(), result.failures.is_empty());
+        result.failures
     }
 
     #[test]

@@ -231,21 +231,21 @@ mod tests {
             ),
             elapsed: Duration::from_secs(2),
         };
-        let figures = Measurements::of(&readings);
+        let measured = Measurements::of(&readings);
         let done = Done {
             actions: 9,
             batches: 2,
             operations: 80,
         };
-        assert_eq!((figures.per_s(), figures.done), (Some(2.0), Some(done)));
-        assert_eq!(figures.us_each(figures.server_cpu_s), Some(125_000.0));
-        assert_eq!(figures.us_each(figures.client_cpu_s), None);
-        assert!(figures.is_clean());
+        assert_eq!((measured.per_s(), measured.done), (Some(2.0), Some(done)));
+        assert_eq!(measured.us_each(measured.server_cpu_s), Some(125_000.0));
+        assert_eq!(measured.us_each(measured.client_cpu_s), None);
+        assert!(measured.is_clean());
     }
 
     #[test]
     fn nothing_done_is_not_clean_and_neither_is_a_failure() {
-        let figures = |recorder: Recorder| {
+        let measure = |recorder: Recorder| {
             let none = usage(0, Totals::default());
             Measurements::of(&Readings {
                 counts: recorder.finish(0),
@@ -254,14 +254,14 @@ mod tests {
                 elapsed: Duration::from_secs(1),
             })
         };
-        assert!(!figures(Recorder::new(Window::until_done())).is_clean());
+        assert!(!measure(Recorder::new(Window::until_done())).is_clean());
         let recorder = Recorder::new(Window::until_done());
         recorder.begun();
         recorder.succeeded(Instant::now(), Instant::now());
         recorder.begun();
         recorder.failed(Failure::of_kind("lost"));
-        let figures = figures(recorder);
-        assert_eq!((figures.completed, figures.errors.count), (1, 1));
-        assert!(!figures.is_clean());
+        let measured = measure(recorder);
+        assert_eq!((measured.completed, measured.errors.count), (1, 1));
+        assert!(!measured.is_clean());
     }
 }

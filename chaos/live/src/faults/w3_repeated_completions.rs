@@ -10,24 +10,24 @@ pub(super) const FAULT: Fault = Fault::of_nodes("W3", "repeated completions", |c
 })
 .of_workers();
 
-use crate::repeating::{ANSWERED_AGAIN, REJECTED};
+use crate::repeating::{COMPLETED_AGAIN, REJECTED};
 
-const ANSWERS: usize = 20;
+const COMPLETIONS: usize = 20;
 const COMES_WITHIN: std::time::Duration = std::time::Duration::from_secs(60);
 
 async fn round(context: &mut FaultContext) -> Result<Round> {
     let began = context.now();
-    let answered = |context: &FaultContext| context.workers.log().matches(ANSWERED_AGAIN).count();
-    let before = answered(context);
+    let completed = |context: &FaultContext| context.workers.log().matches(COMPLETED_AGAIN).count();
+    let before = completed(context);
     context
         .workers
         .start(crate::workers::Kind::Repeating)
         .await?;
-    while answered(context) < before + ANSWERS {
+    while completed(context) < before + COMPLETIONS {
         anyhow::ensure!(
             context.now() < began + COMES_WITHIN,
             "the worker with repeated completions completed only {} activities",
-            answered(context) - before
+            completed(context) - before
         );
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
@@ -35,5 +35,5 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
     context.workers.kill(newest)?;
     let log = context.workers.log();
     anyhow::ensure!(!log.contains(REJECTED), "{log}");
-    Ok(context.over(began, vec![], format!("{ANSWERS} activities or more")))
+    Ok(context.over(began, vec![], format!("{COMPLETIONS} activities or more")))
 }
