@@ -69,7 +69,7 @@ pub struct Dispatcher {
     pub(crate) batch_limits: BatchLimits,
     /// Turns whose message is not committed yet.
     pub(crate) early: EarlyTurns,
-    /// The answers of workers that echo no completion tokens.
+    /// The responses of workers that echo no completion tokens.
     pub(crate) tokenless: Tokenless,
     /// Statistics.
     pub(crate) recorder: Recorder,
@@ -171,7 +171,7 @@ impl Dispatcher {
     }
 
     fn offer_at(&mut self, item: Item, mut class: Class, position: Position) {
-        match self.tracker.place(&item) {
+        match self.tracker.state(&item) {
             None if self.holds.contains(&item) => {}
             None => self.queue(item, class, None, position),
             Some(ItemState::Leased { lease }) => self.leases.wake_keeper(lease),

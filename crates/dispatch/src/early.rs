@@ -1,7 +1,7 @@
 //! The turns that are offered before their message is committed: see [`longhaul_engine::early`].
 //!
-//! If another message is committed first, the lease lasts until its answer is found to be stale. If the next turn were leased
-//! before, an answer without a completion token would be taken for the answer to that turn.
+//! If another message is committed first, the lease lasts until its response is found to be stale. If the next turn were leased
+//! before, a response without a completion token would be taken for the response to that turn.
 
 use foldhash::HashMap;
 use longhaul_engine::InstanceKey;

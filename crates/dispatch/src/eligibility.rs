@@ -5,7 +5,7 @@
 //! | part | depends on | known to |
 //! |---|---|---|
 //! | [`Work::check_profile`] | the worker's filters and capabilities | every node |
-//! | [`Work::check_setbacks`] | the items that the stream has abandoned or may have been killed by | the leader's node |
+//! | [`Work::check_failed_deliveries`] | the items that the stream has abandoned or may have been killed by | the leader's node |
 //! | [`check_leases`] | the stream's leases in the leader's memory | the leader, under its lock |
 //! | [`Capacity::free_slots`] | the state of the connection, and its slots | the stream's node |
 //!
@@ -23,7 +23,7 @@ const STREAM_LEASES_MIN: u32 = 16;
 pub enum Blocked {
     /// Its credential has expired.
     CredentialExpired,
-    /// It does not answer pings.
+    /// It does not respond to pings.
     Unresponsive,
     /// The leader's memory is full of leases, and the worker has some of them.
     MemoryLimit,
@@ -111,7 +111,7 @@ impl<'a> Work<'a> {
     /// Checks a stream that claims, and so has a free slot.
     pub(crate) fn check_claim(self, stream: &StreamState) -> Result<(), Blocked> {
         self.check_profile(stream.spec.filters.as_ref(), stream.spec.capabilities)?;
-        self.check_setbacks(stream)
+        self.check_failed_deliveries(stream)
     }
 
     /// Returns why a leader does not give the work to a stream whose filters accept it.
@@ -146,7 +146,7 @@ impl<'a> Work<'a> {
     }
 
     /// Checks what has happened to the items on this and other streams.
-    pub(crate) fn check_setbacks(self, stream: &StreamState) -> Result<(), Blocked> {
+    pub(crate) fn check_failed_deliveries(self, stream: &StreamState) -> Result<(), Blocked> {
         if self.class.is_rejected_by(stream.id) {
             Err(Blocked::RecentlyAbandoned)
         } else if !stream.suspects.admit(self.kind, self.class.suspicion) {
@@ -179,7 +179,7 @@ pub struct Capacity {
     pub is_draining: bool,
     /// Whether its worker's credential has expired.
     pub is_expired: bool,
-    /// Whether its worker does not answer pings.
+    /// Whether its worker does not respond to pings.
     pub is_unresponsive: bool,
     /// See [`Blocked::Stalled`].
     pub is_stalled: bool,

@@ -11,7 +11,7 @@
 pub mod deadlocks;
 mod failures;
 mod hub;
-mod places;
+mod instance_slots;
 mod sorting;
 mod usage;
 mod waiting_children;
@@ -302,6 +302,6 @@ impl FlowControl {
             .session_job
             .as_ref()
             .is_some_and(|it| Arc::ptr_eq(it, job));
-        is_its_job.then(|| (&mut limited.gate, limited.places.are_counted()))
+        is_its_job.then(|| (&mut limited.gate, limited.instance_slots.are_counted()))
     }
 }

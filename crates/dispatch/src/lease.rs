@@ -90,8 +90,8 @@ pub(crate) struct Lease {
     /// Whether other streams may take the item, too, because its worker is slow. The queue entry has the lease's number as its
     /// ticket.
     pub(crate) is_offered: bool,
-    /// Whether its worker has neither answered nor abandoned it, and so may still do that.
-    pub(crate) owes_answer: bool,
+    /// Whether its worker has neither completed nor abandoned it, and so may still do that.
+    pub(crate) owes_response: bool,
     parts: Parts<TurnResponse>,
     session: Session,
 }
@@ -150,7 +150,7 @@ impl Lease {
             delivery: Delivery::default(),
             committing: 0,
             is_offered: false,
-            owes_answer: true,
+            owes_response: true,
             parts: Parts::default(),
             session: Session::default(),
         }
@@ -207,12 +207,12 @@ impl Lease {
         self.session.is_last_call(call)
     }
 
-    /// Tells its stream that the worker has answered.
-    pub(crate) fn note_answer(&self, now: Timestamp) {
+    /// Tells its stream that the worker has responded.
+    pub(crate) fn note_response(&self, now: Timestamp) {
         let Some(stream) = self.stream() else {
             return;
         };
-        stream.answered_at.store(now.seconds, Ordering::Relaxed);
+        stream.responded_at.store(now.seconds, Ordering::Relaxed);
         if self.delivery.is_of_fan_out {
             let mut short = stream.short_activities.lock();
             short.record(&self.class.name, now.since(self.since));

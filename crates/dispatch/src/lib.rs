@@ -19,7 +19,7 @@
 //! | [`LeaseTable`] | leases, and the slots of their streams |
 //! | [`Holds`] | the items that the deployed code cannot run |
 //! | [`FlowControl`] | the gates of task queues, and what counts against their limits |
-//! | [`Tokenless`] | the answers of workers that echo no completion tokens |
+//! | [`Tokenless`] | the responses of workers that echo no completion tokens |
 //! | [`Recorder`] | statistics |
 //! | `Effects` | the things that the partition has to do next |
 //!
@@ -87,11 +87,11 @@ pub use queue::ready_counts::ReadyCounts;
 pub use queue::tracker::ItemTracker;
 pub use report::load::Load;
 pub use report::name_stats::{DurationHistogram, NameStats};
-pub use report::patience::Thresholds;
 pub use report::recent_work::{RecentWork, whole_items};
 pub use report::stats::{
     DispatchStats, FailureSample, HubStats, LatencyHistogram, QueueStats, TerminalCounts, WorkStats,
 };
+pub use report::thresholds::Thresholds;
 pub use report::{
     Backlog, HeldWork, Holders, ItemLocation, ItemStatus, MismatchHold, Orphans, OverdueClass,
     Recorder, RunningItem, Source, StuckWork, TaskQueueStats, TenantStats, UnreadSource,

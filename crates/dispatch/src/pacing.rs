@@ -75,23 +75,23 @@ impl Spare {
 /// Numbers of a stream's leases that have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Ends {
-    /// Those whose worker has answered.
-    pub(crate) answered: u32,
+    /// Those whose worker has responded.
+    pub(crate) responded: u32,
     /// Those whose worker may still run the item: after a timeout, a termination, or the loss of a leader.
-    pub(crate) unanswered: u32,
+    pub(crate) without_response: u32,
 }
 
 impl Ends {
-    /// Divides `all` leases, of which up to `unanswered` have had no answer.
-    pub(crate) fn of(all: u32, unanswered: u32) -> Self {
+    /// Divides `all` leases, of which up to `without_response` have had no response.
+    pub(crate) fn of(all: u32, without_response: u32) -> Self {
         Self {
-            answered: all.saturating_sub(unanswered),
-            unanswered: all.min(unanswered),
+            responded: all.saturating_sub(without_response),
+            without_response: all.min(without_response),
         }
     }
 
     pub(crate) fn all(self) -> u32 {
-        self.answered + self.unanswered
+        self.responded + self.without_response
     }
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Pace {
     threads: [u32; 3],
     /// The highest count so far. While a round finds fewer, some threads are still occupied.
     most_threads: u32,
-    answers: [RecentResponses; 3],
+    responses: [RecentResponses; 3],
     probing: Probing,
 }
 
@@ -118,7 +118,7 @@ impl Pace {
             spare: Spare::None,
             threads: [0; 3],
             most_threads: 0,
-            answers: [RecentResponses::new(now); 3],
+            responses: [RecentResponses::new(now); 3],
             probing: Probing::new(last_round, now),
         }
     }
@@ -159,8 +159,8 @@ impl Pace {
 
     fn is_occupied(&self, activities: u32, now: Instant) -> bool {
         let activity = WorkKind::Activity;
-        // Until a probe is answered, the worker may not be the SDK for which it is taken, and its threads may never be counted.
-        let threads = match self.probing.is_answered() {
+        // Until it responds to a probe, the worker may not be the SDK for which it is taken, and its threads may never be counted.
+        let threads = match self.probing.has_response() {
             true => self.usable_threads(activity),
             false => self.pool.assumed,
         };
@@ -168,7 +168,7 @@ impl Pace {
         let occupying = threads..self.limits[activity as usize];
         self.has_windows()
             && occupying.contains(&activities)
-            && self.answers[activity as usize].count(now) == 0
+            && self.responses[activity as usize].count(now) == 0
     }
 
     /// Returns how many items of a kind the worker has threads for: at least one, and at most its limit.
@@ -179,7 +179,7 @@ impl Pace {
         }
         let threads = self.usable_threads(kind);
         // Long items may end together, too. Only short ones end more often than there are threads.
-        let spare = self.answers[kind as usize]
+        let spare = self.responses[kind as usize]
             .count(now)
             .saturating_sub(threads);
         limit.min(threads.saturating_add(spare.min(self.spare.items_max())))
@@ -194,13 +194,13 @@ impl Pace {
         self.threads[kind as usize].max(least)
     }
 
-    /// Records that leases have ended. A thread whose item has got no answer is not used again until a probe has found it free.
+    /// Records that leases have ended. A thread whose item has had no response is not used again until a probe has found it free.
     pub(crate) fn note_ends(&mut self, kind: WorkKind, ends: Ends, now: Instant) {
-        self.answers[kind as usize].add(ends.answered, now);
+        self.responses[kind as usize].add(ends.responded, now);
         self.probing.note_ends(kind, ends, now);
-        if ends.unanswered > 0 && self.paces(kind) {
+        if ends.without_response > 0 && self.paces(kind) {
             let threads = &mut self.threads[kind as usize];
-            *threads = threads.saturating_sub(ends.unanswered);
+            *threads = threads.saturating_sub(ends.without_response);
             self.probing.hurry(now);
         }
     }
@@ -267,7 +267,7 @@ impl Pace {
     }
 }
 
-/// Counts answers in periods of [`SPARE_TIME`].
+/// Counts responses in periods of [`SPARE_TIME`].
 #[derive(Clone, Copy, Debug)]
 struct RecentResponses {
     since: Instant,
@@ -298,9 +298,9 @@ impl RecentResponses {
         }
     }
 
-    fn add(&mut self, answers: u32, now: Instant) {
+    fn add(&mut self, responses: u32, now: Instant) {
         *self = self.at(now);
-        self.present = self.present.saturating_add(answers);
+        self.present = self.present.saturating_add(responses);
     }
 
     /// Returns the larger number of the present and the previous period.

@@ -33,7 +33,7 @@ pub struct Pager<'a> {
     tables: &'a mut dyn Tables,
     now: Now,
     budget: ReadBudget,
-    /// See [`Paging::delayed_max`]. The windows are not in their place during a step.
+    /// See [`Paging::delayed_max`]. The windows are unavailable during a step.
     delayed_max: usize,
 }
 
@@ -106,7 +106,7 @@ impl Paging {
         self.windows.note_held(&item.id());
     }
 
-    /// Returns the maximum number of items with one setback, and with several.
+    /// Returns the maximum number of items with one failed delivery, and with several.
     fn delayed_max(&self) -> usize {
         (self.windows.size() / 2).max(self.delayed_min)
     }
@@ -231,7 +231,7 @@ impl Queues for Pager<'_> {
 
     fn load(&mut self, id: &ItemId) -> Result<(), TableFault> {
         let item = Item::from(id.clone());
-        if self.dispatcher.tracker.place(&item).is_none() {
+        if self.dispatcher.tracker.state(&item).is_none() {
             self.dispatcher
                 .offer_stored(self.tables, item, self.now, Activities::Offered)?;
         }
@@ -246,7 +246,7 @@ impl Queues for Pager<'_> {
 
     fn evict_given_back(&mut self, id: &ItemId) -> bool {
         let item = Item::from(id.clone());
-        let state = self.dispatcher.tracker.place(&item);
+        let state = self.dispatcher.tracker.state(&item);
         let may_go = matches!(state, Some(ItemState::Queued { lost: None, .. }))
             && !is_in_use(self.dispatcher, &item);
         if may_go {
@@ -256,7 +256,10 @@ impl Queues for Pager<'_> {
     }
 
     fn has_room_for_given_back(&self) -> bool {
-        self.dispatcher.tracker.kept_after_several_setbacks() < self.delayed_max / 2
+        self.dispatcher
+            .tracker
+            .kept_after_several_failed_deliveries()
+            < self.delayed_max / 2
     }
 
     fn is_budget_spent(&self) -> bool {

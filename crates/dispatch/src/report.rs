@@ -10,13 +10,13 @@ pub mod memory;
 pub(crate) mod name_stats;
 pub(crate) mod on_disk;
 mod overdue;
-pub(crate) mod patience;
 pub(crate) mod recent_work;
 mod recorder;
 pub(crate) mod stats;
 mod stuck;
 mod stuck_on_disk;
 mod task_queues;
+pub(crate) mod thresholds;
 
 pub use self::backlog::{Backlog, HeldWork, backlog, load, queued, queued_in, take_stats};
 pub use self::holders::{Holders, Orphans, RunningItem, holders, leased_to, orphans};

@@ -141,17 +141,17 @@ impl StreamLeases {
         self.0.lock().remove(lease.number);
     }
 
-    /// Removes the leases that a result without a token may answer. Otherwise a later leader could take one over after an earlier
+    /// Removes the leases that a result without a token may belong to. Otherwise a later leader could take one over after an earlier
     /// leader has dropped the result. If another lease goes with them, a later leader at worst delivers its activity again.
     pub fn answered_without_token(&self, key: &InstanceKey, task_id: i32) {
         let Some(part) = fingerprint::part_of_alias(task_id) else {
             return;
         };
         let mut entries = self.0.lock();
-        let answered = entries
+        let completed = entries
             .by_alias
             .range((key.clone(), part, 0)..=(key.clone(), part, u64::MAX));
-        for number in Vec::from_iter(answered.map(|(.., number)| *number)) {
+        for number in Vec::from_iter(completed.map(|(.., number)| *number)) {
             entries.remove(number);
         }
     }
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_without_a_token_removes_only_the_leases_that_it_may_answer() {
+    fn a_result_without_a_token_removes_only_the_leases_that_it_may_complete() {
         let (leases, execution) = (StreamLeases::default(), ExecutionId::new("e"));
         let held = [
             (1, "a", 7),

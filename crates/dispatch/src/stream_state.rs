@@ -125,8 +125,8 @@ pub(crate) struct FreedSlot {
     pub(crate) kind: WorkKind,
     /// Number of the lease that has ended; `None` if another leader may take it over.
     pub(crate) ended: Option<u64>,
-    /// Whether the worker has answered. If not, it may still be busy with the item.
-    pub(crate) is_answered: bool,
+    /// Whether the worker has responded. If not, it may still be busy with the item.
+    pub(crate) has_response: bool,
 }
 
 /// Called when a slot is free again, instead of waking the stream.
@@ -157,12 +157,12 @@ pub struct StreamState {
     windows: [AtomicU32; 3],
     pub(crate) pace: OnceLock<Mutex<Pace>>,
     pub(super) suspects: Suspects,
-    /// The second in which its worker has last answered on this node: with a completion that was committed, or too late.
-    pub(super) answered_at: AtomicI64,
+    /// The second in which its worker last responded on this node: with a completion that was committed, or too late.
+    pub(super) responded_at: AtomicI64,
     /// Number of its turns that other streams have just taken over, while it completed nothing. It gets
     /// no new items meanwhile.
     pub(super) stalls: AtomicU32,
-    /// The second of the last such takeover. An answer since then ends all stalls.
+    /// The second of the last such takeover. A response since then ends all stalls.
     pub(super) stalled_at: AtomicI64,
     /// Whether its worker is known to send completion tokens back.
     echoes_tokens: AtomicBool,
@@ -186,7 +186,7 @@ pub struct StreamState {
     pub(crate) connection: OnceLock<u64>,
     /// Number of the call that has opened it, if that has a credential.
     pub(crate) call: OnceLock<u64>,
-    /// Whether its worker does not answer pings. It gets no new items until the worker does.
+    /// Whether its worker does not respond to pings. It gets no new items until the worker does.
     pub(crate) unresponsive: AtomicBool,
     /// Whether the credential of its worker has expired. It gets no new items until that is renewed.
     pub(crate) expired: AtomicBool,
@@ -211,7 +211,7 @@ impl StreamState {
             windows: spec.limits.map(AtomicU32::new),
             pace: OnceLock::new(),
             suspects: Suspects::default(),
-            answered_at: AtomicI64::new(0),
+            responded_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
             stalled_at: AtomicI64::new(0),
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
@@ -286,7 +286,7 @@ impl StreamState {
 
     pub(super) fn is_stalled(&self) -> bool {
         self.stalls.load(Ordering::Relaxed) > 0
-            && self.answered_at.load(Ordering::Relaxed) < self.stalled_at.load(Ordering::Relaxed)
+            && self.responded_at.load(Ordering::Relaxed) < self.stalled_at.load(Ordering::Relaxed)
     }
 
     /// Records that its worker has sent a completion token back.
@@ -348,16 +348,16 @@ impl StreamState {
         self.free_one(FreedSlot {
             kind,
             ended: None,
-            is_answered: false,
+            has_response: false,
         });
     }
 
     /// Frees a slot like [`StreamState::free_slot`], because a lease has ended.
-    pub(crate) fn end_lease(&self, kind: WorkKind, number: u64, is_answered: bool) {
+    pub(crate) fn end_lease(&self, kind: WorkKind, number: u64, has_response: bool) {
         self.free_one(FreedSlot {
             kind,
             ended: Some(number),
-            is_answered,
+            has_response,
         });
     }
 
@@ -366,7 +366,7 @@ impl StreamState {
             self.out[slot.kind as usize].fetch_sub(1, Ordering::AcqRel);
             freed(slot);
         } else {
-            self.end_items(slot.kind, Ends::of(1, (!slot.is_answered).into()));
+            self.end_items(slot.kind, Ends::of(1, (!slot.has_response).into()));
         }
     }
 

@@ -34,7 +34,7 @@ impl Urgency {
     }
 }
 
-/// The estimated wait of the next item in one place.
+/// The estimated wait of the next item in one location.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wait {
     waited: Duration,

@@ -73,7 +73,7 @@ pub struct LaneKey<C> {
     pub is_given_back: bool,
 }
 
-/// The place of a new item among those of its tenant.
+/// The position of a new item among those of its tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// Before all others.
@@ -199,7 +199,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     }
 
     /// Adds an item.
-    pub fn hold(&mut self, key: LaneKey<C>, tenant: Tenant, place: Place, item: T) {
+    pub fn hold(&mut self, key: LaneKey<C>, tenant: Tenant, position: Place, item: T) {
         let number = self
             .numbers
             .get(&key)
@@ -209,7 +209,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .lanes
             .get_mut(&number)
             .expect("a numbered lane is there");
-        let rank = match place {
+        let rank = match position {
             Place::Since(micros) => micros,
             Place::First => lane.first_rank(&tenant) - 1,
             Place::InTurn => {
@@ -438,18 +438,18 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         self.ledger.subtract(account, usage);
     }
 
-    /// Returns the instances that hold a place.
+    /// Returns the instances that hold a slot.
     #[must_use]
     pub fn holders(&self) -> &Holders {
         self.ledger.holders()
     }
 
-    /// Sets the account in which an instance holds a place, and counts it there. Returns the previous account.
+    /// Sets the account in which an instance holds a slot, and counts it there. Returns the previous account.
     pub fn set_place(&mut self, id: &InstanceId, account: Option<&Account>) -> Option<Account> {
-        self.ledger.set_place(id, account)
+        self.ledger.set_slot(id, account)
     }
 
-    /// Forgets all holders of places, and ends the session.
+    /// Forgets all holders of slots, and ends the session.
     pub fn clear_instance_slots(&mut self) {
         self.close();
         self.ledger.clear_instance_slots();
@@ -490,7 +490,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         (self.lanes.len(), self.index.len())
     }
 
-    /// Returns the estimated size of the holders of places and of the accounts, here and at the limiter.
+    /// Returns the estimated size of the holders of slots and of the accounts, here and at the limiter.
     #[must_use]
     pub fn account_bytes(&self) -> usize {
         self.ledger.memory_bytes()

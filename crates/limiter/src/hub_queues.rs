@@ -57,7 +57,7 @@ impl Queue {
         })
     }
 
-    /// Returns whether both put all work into the same places.
+    /// Returns whether both put all work into the same lanes and accounts.
     fn sorts_like(&self, other: &Self) -> bool {
         let (this, that) = (&self.definition, &other.definition);
         (&self.name, self.counts_instances) == (&other.name, other.counts_instances)

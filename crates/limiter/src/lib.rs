@@ -3,7 +3,7 @@
 //! ```text
 //!   leader of each partition                                    leader of one partition for each task hub
 //!   select ─► Gate: items wait in lanes ── Report: held, wanted ──► Limiter: counts permits, sees no items
-//!             streams claim those with a permit ◄── Answer ───────  grants by priority, then tenants in turn
+//!             streams claim those with a permit ◄── Response ─────  grants by priority, then tenants in turn
 //! ```
 //!
 //! The limiter's state is not replicated. Each leader opens a session with it, in which it first reports all that it holds. These
@@ -14,7 +14,7 @@
 //! 3. The limiter's partition confirms its leadership before it accepts a session.
 //! 4. The limiter rejects a session that is older than one that it knows for the same instances.
 //! 5. The limiter ignores reports of earlier sessions. It keeps their numbers until a later session replaces them.
-//! 6. A leader drops its unused permits when it opens a session, and ignores answers of earlier ones.
+//! 6. A leader drops its unused permits when it opens a session, and ignores responses of earlier ones.
 
 mod definition;
 mod entity_tenants;

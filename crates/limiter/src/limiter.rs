@@ -1,6 +1,6 @@
 //! The limiter of a task hub: keeps the sessions of all partitions, and grants permits.
 //!
-//! Permits travel only in the answer to a report. One that is granted between two reports is put aside, and its partition is
+//! Permits travel only in the response to a report. One that is granted between two reports is put aside, and its partition is
 //! told to send a report. So a call that waits for permits has no effect, and can be cancelled at any time.
 
 mod busy_pools;
@@ -131,7 +131,7 @@ struct Session {
     /// The permits that it has not fetched, each with its task queue and its usage.
     unfetched: Vec<(Grant, QueueName, Usage)>,
     unfetched_since: Instant,
-    /// Whether its last answer has said that limits are contended.
+    /// Whether its last response has said that limits are contended.
     knows_contention: bool,
     /// See [`Report::crowded`].
     crowded: Vec<QueueName>,
@@ -153,7 +153,7 @@ impl Session {
         old.unwrap_or_default()
     }
 
-    /// Keeps a vacancy for the next answer. Half of the room is reserved for the tenants that were full.
+    /// Keeps a vacancy for the next response. Half of the room is reserved for the tenants that were full.
     fn announce(&mut self, vacancy: Vacancy) {
         let most = match vacancy.was_full {
             true => VACANCIES_MAX,
@@ -309,7 +309,7 @@ impl Limiter {
         for (account, ..) in &report.usage {
             if let Some(state) = self.states.get(&account.queue) {
                 let needs = [Need::Start, Need::Run].into_iter();
-                let reached = needs.filter(|it| state.places_of(&account.tenant, *it) == 0);
+                let reached = needs.filter(|it| state.free_slots_of(&account.tenant, *it) == 0);
                 full.extend(reached.map(|need| (account.clone(), need)));
             }
         }
@@ -319,7 +319,7 @@ impl Limiter {
     /// Tells the crowded partitions which of these tenants have room that no waiting item has taken.
     fn announce_vacancies(&mut self, were_full: Vec<(Account, Need)>) {
         for (account, need) in were_full {
-            let room = self.states[&account.queue].places_of(&account.tenant, need);
+            let room = self.states[&account.queue].free_slots_of(&account.tenant, need);
             if room == 0 {
                 continue;
             }
@@ -484,7 +484,7 @@ impl Limiter {
         let mut grants = Vec::new();
         for (grant, queue, permit) in std::mem::take(&mut session.unfetched) {
             if let Some(state) = self.states.get_mut(&queue).filter(|_| permit.instances > 0) {
-                state.note_fetched_place(&grant.tenant, session.number);
+                state.note_fetched_slot(&grant.tenant, session.number);
             }
             let tenant = grant.tenant.clone();
             let account = Account { queue, tenant };
@@ -585,8 +585,8 @@ impl Limiter {
             .filter(|it| it.id == id && it.next.is_some());
         session.is_none_or(|it| {
             let may_hoard = !it.knows_contention && (it.has_had_instances || !it.usage.is_empty());
-            let has_answer = !it.unfetched.is_empty() || !it.vacancies.is_empty();
-            has_answer || !it.lookups.is_empty() || (may_hoard && !self.contended.is_empty())
+            let has_response = !it.unfetched.is_empty() || !it.vacancies.is_empty();
+            has_response || !it.lookups.is_empty() || (may_hoard && !self.contended.is_empty())
         })
     }
 

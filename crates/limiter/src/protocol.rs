@@ -116,7 +116,7 @@ pub struct SessionId {
     pub number: u64,
 }
 
-/// The changes at a partition since its last report. A session has at most one report without an answer.
+/// The changes at a partition since its last report. A session has at most one report without a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The limiter that it is for; 0 if none is known.
@@ -238,7 +238,7 @@ impl Vacancy {
     }
 }
 
-/// The limiter's answer to a report.
+/// The limiter's response to a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportResponse {
     /// The report counts.
@@ -247,7 +247,7 @@ pub enum ReportResponse {
         grants: Vec<Grant>,
         /// Whether work waits for a limit anywhere, so that each permit that becomes free has to be reported at once.
         is_contended: bool,
-        /// The vacancies since the last answer, in the task queues that the report names as [crowded](Report::crowded).
+        /// The vacancies since the last response, in the task queues that the report names as [crowded](Report::crowded).
         vacancies: Vec<Vacancy>,
     },
     /// The session has ended, or was not opened.

@@ -56,7 +56,7 @@ impl Priority {
         self.0.into()
     }
 
-    /// Returns its place in [`Priority::ALL`].
+    /// Returns its index in [`Priority::ALL`].
     #[must_use]
     pub fn index(self) -> usize {
         usize::from(self.0 - 1)

@@ -11,9 +11,9 @@ type Led = BTreeMap<NodeId, Vec<usize>>;
 pub(crate) fn share(replicas: &mut [Vec<NodeId>]) {
     let mut led: BTreeMap<NodeId, usize> = replicas.iter().flatten().map(|it| (*it, 0)).collect();
     for nodes in replicas.iter_mut() {
-        let fewest = (0..nodes.len()).min_by_key(|place| led[&nodes[*place]]);
-        if let Some(place) = fewest {
-            nodes.swap(0, place);
+        let fewest = (0..nodes.len()).min_by_key(|index| led[&nodes[*index]]);
+        if let Some(index) = fewest {
+            nodes.swap(0, index);
             *led.get_mut(&nodes[0]).expect("counted") += 1;
         }
     }
@@ -22,18 +22,18 @@ pub(crate) fn share(replicas: &mut [Vec<NodeId>]) {
 
 /// Changes as few leaders as possible, so that all nodes lead equally many partitions.
 pub(crate) fn level(replicas: &mut [Vec<NodeId>]) {
-    while let Some(path) = relief(replicas) {
+    while let Some(path) = transfer_path(replicas) {
         for (partition, to) in path {
             let nodes = &mut replicas[partition];
-            let place = nodes.iter().position(|it| *it == to);
-            nodes.swap(0, place.expect("a replica"));
+            let index = nodes.iter().position(|it| *it == to);
+            nodes.swap(0, index.expect("a replica"));
         }
     }
 }
 
 /// Returns partitions with their new leaders, so that an overloaded node leads one partition less, and a node that led
 /// at least two partitions less than it leads one more. The numbers of all other nodes stay the same.
-fn relief(replicas: &[Vec<NodeId>]) -> Option<Vec<(usize, NodeId)>> {
+fn transfer_path(replicas: &[Vec<NodeId>]) -> Option<Vec<(usize, NodeId)>> {
     let mut led: Led = replicas
         .iter()
         .flatten()

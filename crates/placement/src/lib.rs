@@ -1,7 +1,7 @@
 //! Computes which nodes hold which partitions: at first from the set of nodes, later from the present placement.
 //!
 //! ```text
-//! nodes ─► ring: every node at 128 places ─► replicas: the first distinct ones clockwise, ─► leaders: shared
+//! nodes ─► ring: every node at 128 points ─► replicas: the first distinct ones clockwise, ─► leaders: shared
 //!          of a hash circle                  zones apart, no node above its share            evenly
 //! nodes, present placement ────────────────► rebalance: as few moves as possible ─────────►
 //! ```

@@ -99,8 +99,8 @@ impl<'a> Loads<'a> {
                     .iter_mut()
                     .find(|replicas| self.may_move(full, free, replicas));
                 if let Some(replicas) = movable {
-                    let place = replicas.iter().position(|it| *it == full);
-                    replicas[place.expect("found above")] = free;
+                    let index = replicas.iter().position(|it| *it == full);
+                    replicas[index.expect("found above")] = free;
                     *self.replicas.get_mut(&full).expect("a candidate") -= 1;
                     self.add(free);
                     return true;

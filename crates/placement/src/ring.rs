@@ -9,12 +9,12 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::Candidate;
 
-/// Number of places of one node on the ring. With this many, the nodes' shares differ little before replicas are moved.
-const PLACES: u64 = 128;
+/// Number of points of one node on the ring. With this many, the nodes' shares differ little before replicas are moved.
+const POINTS_PER_NODE: u64 = 128;
 
 pub(crate) struct Ring(HashRing<RingPoint, Stable>);
 
-/// One place of a node on the ring.
+/// One point of a node on the ring.
 #[derive(Clone, Debug)]
 struct RingPoint {
     node: NodeId,
@@ -41,14 +41,14 @@ impl BuildHasher for Stable {
 impl Ring {
     pub(crate) fn new(candidates: &[Candidate]) -> Self {
         let mut ring = HashRing::with_hasher(Stable);
-        let places = candidates.iter().flat_map(|candidate| {
+        let points = candidates.iter().flat_map(|candidate| {
             let node = candidate.node;
-            (0..PLACES).map(move |place| RingPoint {
+            (0..POINTS_PER_NODE).map(move |index| RingPoint {
                 node,
-                hash: hash_of([node.0, place]),
+                hash: hash_of([node.0, index]),
             })
         });
-        ring.batch_add(places.collect());
+        ring.batch_add(points.collect());
         Self(ring)
     }
 
@@ -57,7 +57,7 @@ impl Ring {
         let key = hash_of([u64::MAX, u64::from(partition.0)]);
         let round = self.0.get_with_replicas(&key, self.0.len());
         let mut seen = BTreeSet::new();
-        let nodes = round.into_iter().flatten().map(|place| place.node);
+        let nodes = round.into_iter().flatten().map(|point| point.node);
         nodes.filter(|node| seen.insert(*node)).collect()
     }
 }

@@ -17,7 +17,7 @@ pub struct ForwardedCompletion {
     pub kind: CompletionKind,
     /// The encoded request.
     pub message: Bytes,
-    /// Whether an earlier attempt may have reached the leader, which counts the answers without a token.
+    /// Whether an earlier attempt may have reached the leader, which counts the responses without a token.
     pub is_repeated: bool,
     /// Name or address of the worker, if it sends the result of an activity.
     pub worker: Option<Arc<str>>,

@@ -1,4 +1,4 @@
-//! Runs the [searches for deadlocks](longhaul_dispatch::deadlocks) that the leaders of this node ask for, and lends places.
+//! Runs the [searches for deadlocks](longhaul_dispatch::deadlocks) that the leaders of this node ask for, and lends slots.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ struct Hub<'a> {
 }
 
 impl Router {
-    /// Searches for deadlocks on places, one search at a time. Sleeps while no sub-orchestration waits for a place. Never returns.
+    /// Searches for deadlocks on slots, one search at a time. Sleeps while no sub-orchestration waits for a slot. Never returns.
     pub async fn resolve_deadlocks(self) {
         let mut last = None;
         loop {
@@ -93,7 +93,7 @@ impl Lookup for Hub<'_> {
     }
 }
 
-/// Returns `None` unless an instance waits only for a place or for sub-orchestrations. Timers are ignored: SDKs leave them
+/// Returns `None` unless an instance waits only for a slot or for sub-orchestrations. Timers are ignored: SDKs leave them
 /// behind after each wait with a timeout.
 fn awaits(inspection: Inspection) -> Option<Awaits> {
     if let Some(ItemStatus { hold, .. }) = inspection.work {

@@ -59,7 +59,7 @@ pub(crate) fn is_meant(request: &wire::WorkersRequest) -> bool {
 }
 
 /// Handles a request of the check on another node.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     worker_streams: &WorkerStreams,
     caller: NodeId,
     request: wire::WorkersRequest,

@@ -12,7 +12,7 @@ use crate::calls::{Call, Leader, Target};
 use crate::codec;
 use crate::errors::Failure;
 use crate::leader_cache::Route;
-use crate::request_handler::{CALL, CALL_TO_PASS_ON, unanswered};
+use crate::request_handler::{CALL, CALL_TO_PASS_ON, no_response};
 use crate::retry::{RetryDecision, RetryLimit, RetryState};
 use crate::router::{Cluster, Router};
 
@@ -209,13 +209,13 @@ impl PartitionClient {
             Route::Local(partition) => (None, self.perform(&partition, target, call.clone()).await),
             Route::Remote(node) => {
                 // A node that hangs or is unreachable does not respond for a long time.
-                let answered = tokio::select! {
-                    answered = self.ask(cluster, (node, target), call) => answered,
+                let result = tokio::select! {
+                    result = self.ask(cluster, (node, target), call) => result,
                     () = leaders.wait_for_other_leader(target.id, node) => Err(Failure::Unknown(
                         format!("node {node} had not answered when another one became leader").into(),
                     )),
                 };
-                (Some(node), answered)
+                (Some(node), result)
             }
             Route::Unknown => (None, Err(Failure::NotLeader { leader: None })),
         };
@@ -277,15 +277,15 @@ impl PartitionClient {
         call: &C,
     ) -> Result<C::Reply, Failure> {
         let leaders = &cluster.leaders;
-        let mut answered = self.send(&cluster.rpc, (node, target), CALL, call).await;
-        if let Err(RpcError::NotSent(_)) = answered
+        let mut result = self.send(&cluster.rpc, (node, target), CALL, call).await;
+        if let Err(RpcError::NotSent(_)) = result
             && let Some(outcome) = self.ask_through_others(cluster, (node, target), call).await
         {
-            answered = outcome;
+            result = outcome;
         }
-        let outcome = answered.map_err(|error| {
+        let outcome = result.map_err(|error| {
             leaders.invalidate(target.id, node);
-            unanswered(node, error)
+            no_response(node, error)
         })?;
         match &outcome {
             Err(Failure::NotLeader { leader }) => leaders.redirect(target.id, node, *leader),
@@ -307,7 +307,7 @@ impl PartitionClient {
             match self.send(rpc, (other, target), CALL_TO_PASS_ON, call).await {
                 Err(RpcError::NotSent(_))
                 | Ok(Err(Failure::NotLeader { .. } | Failure::Unavailable(_))) => {}
-                answered => return Some(answered),
+                result => return Some(result),
             }
         }
         None

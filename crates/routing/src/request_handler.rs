@@ -99,7 +99,7 @@ impl RpcHandler for RequestHandler {
             Ok(claims::LEASES_KIND) => self.claims.tell_leases(caller.id.node, request),
             Ok(workers::KIND) => {
                 let worker_streams = self.partitions.worker_streams().clone();
-                workers::answer(worker_streams, caller.id.node, request).boxed()
+                workers::respond(worker_streams, caller.id.node, request).boxed()
             }
             Ok(_) | Err(_) => {
                 let failure = Failure::Fault("unknown kind of request between nodes".into());
@@ -118,11 +118,11 @@ async fn forward(rpc: RpcEndpoint, leader: NodeId, request: Bytes) -> Bytes {
     let response = rpc
         .call(leader, [&[CALL], &request[..]].concat().into())
         .await;
-    response.unwrap_or_else(|error| codec::encode_response(Err(unanswered(leader, error))))
+    response.unwrap_or_else(|error| codec::encode_response(Err(no_response(leader, error))))
 }
 
 /// Returns the failure of a call to which `node` did not respond.
-pub(crate) fn unanswered(node: NodeId, error: RpcError) -> Failure {
+pub(crate) fn no_response(node: NodeId, error: RpcError) -> Failure {
     match error {
         RpcError::NotSent(why) => {
             Failure::Unavailable(format!("node {node} cannot be reached: {why}").into())

@@ -36,7 +36,7 @@ impl Router {
             }
             WorkerName::Connection(_) => Vec::new(),
         };
-        let found = found_here || elsewhere.iter().any(|(_, answer)| answer.found);
+        let found = found_here || elsewhere.iter().any(|(_, response)| response.found);
         if found {
             self.tell_leaders(hub, elsewhere).await;
         }
@@ -50,8 +50,8 @@ impl Router {
         for number in draining(self.worker_streams(), hub) {
             streams.insert((self.0.node, number));
         }
-        for (node, answer) in elsewhere {
-            streams.extend(answer.draining.into_iter().map(|number| (node, number)));
+        for (node, response) in elsewhere {
+            streams.extend(response.draining.into_iter().map(|number| (node, number)));
         }
         self.worker_streams().drain_foreign(&streams);
         let streams = streams.into_iter();
@@ -78,9 +78,9 @@ impl Router {
             hub_id: hub.0,
             ..Default::default()
         };
-        for (_, answer) in self.ask_all(&request).await {
-            named.extend(answer.names);
-            nameless += answer.nameless as usize;
+        for (_, response) in self.ask_all(&request).await {
+            named.extend(response.names);
+            nameless += response.nameless as usize;
         }
         named.len() + nameless
     }
@@ -108,11 +108,11 @@ impl Router {
             return Vec::new();
         };
         let nodes: BTreeSet<NodeId> = cluster.rpc.contacts().into_keys().collect();
-        let answers = nodes.into_iter().map(|node| async move {
-            let answer = ask(&cluster.rpc, node, request).await?;
-            Some((node, answer))
+        let responses = nodes.into_iter().map(|node| async move {
+            let response = ask(&cluster.rpc, node, request).await?;
+            Some((node, response))
         });
-        join_all(answers).await.into_iter().flatten().collect()
+        join_all(responses).await.into_iter().flatten().collect()
     }
 }
 
@@ -125,9 +125,9 @@ pub(crate) async fn ask(
     let mut out = BytesMut::with_capacity(1 + request.encoded_len());
     out.put_u8(KIND);
     request.encode_raw(&mut out);
-    let answered = tokio::time::timeout(TIMEOUT, rpc.call(node, out.freeze())).await;
-    match answered {
-        Ok(Ok(answer)) => wire::WorkersResponse::decode(answer)
+    let result = tokio::time::timeout(TIMEOUT, rpc.call(node, out.freeze())).await;
+    match result {
+        Ok(Ok(response)) => wire::WorkersResponse::decode(response)
             .inspect_err(
                 |error| tracing::error!(%node, %error, "could not decode a response about workers"),
             )
@@ -151,7 +151,11 @@ fn draining(worker_streams: &WorkerStreams, hub: HubId) -> Vec<u64> {
 }
 
 /// Handles the request of another node, without its first byte.
-pub(crate) async fn answer(worker_streams: WorkerStreams, caller: NodeId, request: Bytes) -> Bytes {
+pub(crate) async fn respond(
+    worker_streams: WorkerStreams,
+    caller: NodeId,
+    request: Bytes,
+) -> Bytes {
     let response = match wire::WorkersRequest::decode(request) {
         Ok(wire::WorkersRequest {
             hub_id,
@@ -164,7 +168,7 @@ pub(crate) async fn answer(worker_streams: WorkerStreams, caller: NodeId, reques
             wire::WorkersResponse::default()
         }
         Ok(request) if idle_check::is_meant(&request) => {
-            idle_check::answer(&worker_streams, caller, request).await
+            idle_check::respond(&worker_streams, caller, request).await
         }
         Ok(request) => drain_and_list(&worker_streams, request),
         Err(error) => {

@@ -341,7 +341,7 @@ pub fn is_suspended(instance: &Instance) -> bool {
         .unwrap_or(instance.status == Status::Suspended)
 }
 
-/// Returns whether an instance is suspended, or its last turns may show a setback. Reads no sealed history.
+/// Returns whether an instance is suspended, or its last turns may show a failure. Reads no sealed history.
 #[must_use]
 pub fn shows_signs(instance: &Instance) -> bool {
     let tail = &instance.history.tail;

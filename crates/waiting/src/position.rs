@@ -1,4 +1,4 @@
-//! The place of a row among those of its class.
+//! The position of a row among those of its class.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ pub type Group = Arc<str>;
 /// Identifies a work item: its instance or entity, and the number of an activity, or 0 for a turn or a batch.
 pub type ItemId = (InstanceKey, u64);
 
-/// The place of a row in its class. Positions sort like the rows.
+/// The position of a row in its class. Positions sort like the rows.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// Its group.

@@ -139,7 +139,7 @@ pub struct Freed {
     pub slots: ByKind<u32>,
     /// Numbers of the leases that have ended.
     pub ended: Vec<u64>,
-    /// Number of the slots for activities whose worker has not answered, so that it may still run them.
+    /// Number of the slots for activities whose worker has not responded, so that it may still run them.
     pub unanswered: u32,
 }
 

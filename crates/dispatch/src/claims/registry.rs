@@ -88,7 +88,7 @@ struct SlotReservations {
     held: ByKind<i64>,
     /// Number of pushed items that have got no slot, and whose leases have not ended.
     without_slot: ByKind<u32>,
-    /// Number of the received items that were returned. Their ends are not answers of the worker.
+    /// Number of the received items that were returned. Their ends are not responses from the worker.
     returned: ByKind<u32>,
 }
 
@@ -445,14 +445,14 @@ impl Registry {
         for (id, freed) in streams {
             let reservation = node.reservations.get_mut(id);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(id)) {
-                let (slots, unanswered) =
+                let (slots, without_response) =
                     (reservation.freed(freed.slots), [0, freed.unanswered, 0]);
                 for kind in WorkKind::ALL {
                     let index = kind as usize;
                     let returned = reservation.returned[index].min(slots[index]);
                     reservation.returned[index] -= returned;
                     stream.state.free_slots(kind, returned);
-                    let ends = Ends::of(slots[index] - returned, unanswered[index]);
+                    let ends = Ends::of(slots[index] - returned, without_response[index]);
                     stream.state.end_items(kind, ends);
                 }
             }

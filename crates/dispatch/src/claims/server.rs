@@ -31,7 +31,7 @@ const NOTICES: &str = "longhaul_work_notices_total";
 const RETURNED: &str = "longhaul_pushed_items_returned_total";
 
 /// No further item is added to a response that has reached this size, in bytes.
-const ANSWER_BYTES: usize = 1 << 20;
+const RESPONSE_BYTES: usize = 1 << 20;
 
 /// Largest work item, in bytes. It has to fit into a response together with other items.
 const ITEM_BYTES_MAX: usize = 48 << 20;
@@ -296,7 +296,7 @@ fn give(
         let (mut unsent, mut longest) = (0, Duration::ZERO);
         while left > 0 {
             // If the response is full, the last poll takes nothing, and reports that there may be more.
-            let room = bytes < ANSWER_BYTES;
+            let room = bytes < RESPONSE_BYTES;
             let at_once = if room { left.min(ITEMS_AT_ONCE) } else { 0 };
             let (items, polled) = remote_stream.claim(subscription, kind, at_once);
             longest = longest.max(polled.waited);

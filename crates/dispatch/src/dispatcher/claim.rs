@@ -233,7 +233,7 @@ impl Claim<'_> {
     /// Ends the delay and the earlier lease of an entry's item. Returns false if the entry is outdated.
     fn acquire(&mut self, item: &Item, ticket: u64) -> bool {
         let dispatcher = &mut *self.dispatcher;
-        match dispatcher.tracker.place(item) {
+        match dispatcher.tracker.state(item) {
             Some(
                 ItemState::Queued { ticket: it, lost } | ItemState::Delayed { ticket: it, lost },
             ) if it == ticket => {
@@ -241,7 +241,7 @@ impl Claim<'_> {
                 dispatcher.holds.begin_trial(item);
                 let lost = lost.and_then(|it| dispatcher.leases.end(it, &mut dispatcher.effects));
                 if let Some(lost) = lost {
-                    dispatcher.tokenless.expect_answer(&lost);
+                    dispatcher.tokenless.expect_response(&lost);
                 }
                 true
             }

@@ -31,24 +31,24 @@ impl Dispatcher {
     pub fn note_token(&mut self, id: LeaseId) {
         match self.leases.get(id).and_then(|it| it.stream()) {
             Some(stream) => stream.note_token(),
-            None => self.stalls.note_answer(self.now, |lease, _| lease == id),
+            None => self.stalls.note_response(self.now, |lease, _| lease == id),
         }
     }
 
-    /// Returns the lease for which an answer to a turn counts that has no token. The instance was created at `created_at`.
+    /// Returns the lease for which a response to a turn counts that has no token. The instance was created at `created_at`.
     pub fn attribute(
         &mut self,
         key: &InstanceKey,
         created_at: Timestamp,
-        answer: TokenlessResponse,
+        response: TokenlessResponse,
     ) -> Attribution<LeaseId> {
         let lease = self.leases.of_item(&self.tracker, &Item::Turn(key.clone()));
-        let attribution = self.tokenless.attribute((key, created_at), lease, answer);
+        let attribution = self.tokenless.attribute((key, created_at), lease, response);
         match (&attribution, lease.map(|it| it.id)) {
-            (Attribution::Late, _) => self.stalls.note_answer(self.now, |_, of| of == key),
+            (Attribution::Late, _) => self.stalls.note_response(self.now, |_, of| of == key),
             (Attribution::Unconfirmed, Some(id)) => {
-                // If this answer was late, the answer to this lease is now expected in its place.
-                self.leases.expect_no_answer(id);
+                // If this response was late, the response to this lease is now expected instead.
+                self.leases.expect_no_response(id);
                 let lease = self.end_lease(id.number).expect("just seen");
                 // An early turn cannot be repeated, so it could never be confirmed. The turn waits for the commit of its message.
                 self.early.remove(key);
@@ -64,7 +64,7 @@ impl Dispatcher {
     /// Begins the completion of the activity that is leased under `id`. It lasts until [`Dispatcher::settle`].
     pub fn begin_activity(&mut self, id: LeaseId) -> Option<ActivityOut> {
         let is_own = self.leases.is_own(id);
-        self.flow_control.note_late_answer(id);
+        self.flow_control.note_late_response(id);
         let activity = self.leases.begin_commit(id, |lease| {
             let (Body::Activity { execution, task_id }, Item::Activity(key, seq)) =
                 (&lease.body, &lease.item)
@@ -106,18 +106,19 @@ impl Dispatcher {
             CommandTarget::Other => return,
         };
         if !matches!(item, Item::Activity(..))
-            && let Some(ItemState::Leased { lease }) = self.tracker.place(&item)
+            && let Some(ItemState::Leased { lease }) = self.tracker.state(&item)
             && let Some((lease, since)) = self.leases.keep(lease, self.now)
         {
             self.holds.remove(&item);
-            self.recorder.count_answer(lease, since, self.now);
+            self.recorder.count_completion(lease, since, self.now);
         } else if let Some(lease) = self.remove(&item) {
-            lease.note_answer(self.now);
+            lease.note_response(self.now);
             if let Some(stream) = lease.stream().filter(|_| lease.class.is_held()) {
                 let work = (item.kind(), &lease.class.name);
                 self.holds.trials.succeed(stream.id, work, self.now);
             }
-            self.recorder.count_answer(&lease, lease.since, self.now);
+            self.recorder
+                .count_completion(&lease, lease.since, self.now);
         }
     }
 
@@ -125,7 +126,7 @@ impl Dispatcher {
     /// the same turn in the same way again and again.
     fn end_idle_turn(&mut self, key: &InstanceKey) {
         let item = Item::Turn(key.clone());
-        if let Some(number) = self.tracker.place(&item).and_then(ItemState::delivery)
+        if let Some(number) = self.tracker.state(&item).and_then(ItemState::delivery)
             && let Some(lease) = self.end_lease(number)
             && self.tracker.is_leased_as(&item, number)
         {

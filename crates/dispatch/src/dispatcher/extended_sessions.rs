@@ -103,8 +103,8 @@ impl Dispatcher {
             Some((body, continued)) => {
                 self.flow_control.note_lease(lease);
                 self.leases.resume(id, body, now.at);
-                let place = ItemState::Leased { lease: id.number };
-                self.tracker.put(&item, place, now.at);
+                let state = ItemState::Leased { lease: id.number };
+                self.tracker.put(&item, state, now.at);
                 Ok(continued)
             }
             None if lives(tables, &item)? => Ok(Continued::Wait(receiver)),

@@ -66,7 +66,7 @@ impl HeldItems<'_> {
     /// because a user has given up on the item. Once the holds take `bytes_max`, further items count as abandoned.
     pub fn hold(&mut self, id: LeaseId, mismatch: CodeMismatch, bytes_max: usize) -> bool {
         let dispatcher = &mut *self.0;
-        match dispatcher.leases.expect_no_answer(id) {
+        match dispatcher.leases.expect_no_response(id) {
             None => return true,
             Some(lease) if dispatcher.holds.is_given_up(&lease.item) => return false,
             Some(_) => {}
@@ -76,7 +76,7 @@ impl HeldItems<'_> {
             dispatcher.flow_control.refund(hub, charge);
         }
         let lease = dispatcher.end_lease(id.number).expect("just seen");
-        lease.note_answer(dispatcher.now);
+        lease.note_response(dispatcher.now);
         // After the loss of its stream, the item is queued or delayed already.
         if dispatcher.tracker.is_leased_as(&lease.item, id.number) {
             self.hold_leased(lease, mismatch, bytes_max);
@@ -234,7 +234,7 @@ impl HeldItems<'_> {
 
     /// Returns whether a held item is waiting or offered, and not on trial.
     fn is_idle(&self, item: &Item) -> bool {
-        match self.0.tracker.place(item) {
+        match self.0.tracker.state(item) {
             None => true,
             Some(ItemState::Delayed { ticket, .. }) => {
                 !self.0.tracker.delays().contains_key(&ticket)

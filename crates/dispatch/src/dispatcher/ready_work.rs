@@ -11,7 +11,7 @@ use longhaul_types::Timestamp;
 use longhaul_waiting::{batch_since, turn_since};
 
 use super::{Dispatcher, Position};
-use crate::lease::redelivery_policy::SETBACKS_FOR_LEFTOVERS;
+use crate::lease::redelivery_policy::FAILED_DELIVERIES_FOR_LEFTOVERS;
 use crate::{Class, Item, Offer};
 
 /// Whether a new leader may queue activities yet.
@@ -52,7 +52,7 @@ impl Dispatcher {
             return Ok(false);
         };
         let item = Item::Turn(key.clone());
-        if self.tracker.place(&item).is_some() || self.tokenless.has_worker(key.hub) {
+        if self.tracker.state(&item).is_some() || self.tokenless.has_worker(key.hub) {
             return Ok(false);
         }
         let instance = tables.instance(key)?;
@@ -62,7 +62,7 @@ impl Dispatcher {
         };
         let (name, version) = (instance.name.clone(), instance.version.clone());
         let class = Class::new(name, version, instance.history_dialect());
-        // A held turn has no answer to commit, so the message would wait for it in vain.
+        // A held turn has no response to commit, so the message would wait for it in vain.
         if self.holds.has_name(key.hub, item.kind(), &class.name)
             || self.flow_control.is_limited(tables, &item, &class.name)?
         {
@@ -94,7 +94,7 @@ impl Dispatcher {
         let (key, since) = (item.key().clone(), since + now.ahead);
         if matches!(item, Item::Batch(_))
             && since <= self.led_since
-            && self.tracker.place(&item).is_none()
+            && self.tracker.state(&item).is_none()
         {
             // An earlier leader may have lost this batch.
             self.batch_limits.shrink(&key);
@@ -122,7 +122,7 @@ impl Dispatcher {
         now: Now,
     ) -> Result<bool, TableFault> {
         let stored = self.read_stored(tables, &item, now)?;
-        let is_known = self.tracker.place(&item).is_some() || self.holds.contains(&item);
+        let is_known = self.tracker.state(&item).is_some() || self.holds.contains(&item);
         let Some((class, _)) = stored.filter(|_| !is_known) else {
             return Ok(false);
         };
@@ -132,7 +132,7 @@ impl Dispatcher {
         self.offer(item.clone(), class);
         if let Some(entry) = self.tracker.get_mut(&item) {
             entry.inherit();
-            while entry.count_setback() < SETBACKS_FOR_LEFTOVERS {}
+            while entry.count_failed_delivery() < FAILED_DELIVERIES_FOR_LEFTOVERS {}
         }
         if tables
             .instance(item.key())?

@@ -26,7 +26,7 @@ impl Dispatcher {
             // Its workers may have a higher limit by now.
             class.suspicion = class.suspicion.with_one_more_attempt();
         }
-        if let Some(ItemState::Delayed { ticket: it, lost }) = self.tracker.place(&item)
+        if let Some(ItemState::Delayed { ticket: it, lost }) = self.tracker.state(&item)
             && it == ticket
         {
             let since = self.tracker.since(&item).filter(|_| is_withheld);
@@ -43,8 +43,8 @@ impl Dispatcher {
     /// Ends the delays of an instance's or entity's parked items, and returns their number. An item that comes back is parked again.
     pub fn offer_parked(&mut self, key: &InstanceKey) -> u32 {
         let mut offered = 0;
-        for (item, place) in self.tracker.parked_of(key) {
-            if let ItemState::Delayed { ticket, .. } = place
+        for (item, state) in self.tracker.parked_of(key) {
+            if let ItemState::Delayed { ticket, .. } = state
                 && let Some(delay) = self.tracker.delays().get(&ticket)
             {
                 let class = delay.class.clone();
@@ -74,8 +74,8 @@ impl Dispatcher {
     /// Takes an item back from its worker. If the client keeps the lease and has no work, only the lease ends. Returns false if it
     /// has ended already.
     pub fn abandon(&mut self, id: LeaseId, backoff: bool) -> bool {
-        let Some(lease) = self.leases.expect_no_answer(id) else {
-            self.flow_control.note_late_answer(id);
+        let Some(lease) = self.leases.expect_no_response(id) else {
+            self.flow_control.note_late_response(id);
             return false;
         };
         // After the loss of its stream, the item is queued or delayed already.
@@ -125,7 +125,7 @@ impl Dispatcher {
             self.purge(&key, WorkKind::Orchestration, |it| it == number);
         }
         self.flow_control.end_lease(number);
-        if let Some(lease) = self.leases.by_number(number).filter(|it| !it.owes_answer) {
+        if let Some(lease) = self.leases.by_number(number).filter(|it| !it.owes_response) {
             self.flow_control.reserve_instance_slot(&lease.item);
         }
         match self.leases.lose(number) {
@@ -174,7 +174,7 @@ impl Dispatcher {
         let (delay, class) = match rest.is_zero() {
             false => (rest, class),
             true => {
-                let attempts = entry.count_setback();
+                let attempts = entry.count_failed_delivery();
                 let mut class = class.for_all_streams();
                 let is_last = deliveries_max == Some(attempts.saturating_add(1));
                 class.suspicion = class.suspicion.with_last(is_last);

@@ -32,7 +32,7 @@ impl Dispatcher {
         self.tokenless.note_worker(key.hub);
         let lease = self.leases.of_task(&self.tracker, key, task_id);
         if lease.is_none() {
-            self.flow_control.note_late_answer_of(key, task_id);
+            self.flow_control.note_late_response_of(key, task_id);
         }
         lease
     }

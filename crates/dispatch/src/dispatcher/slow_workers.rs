@@ -1,4 +1,4 @@
-//! Work items of workers that do not answer, for example because their process is frozen.
+//! Work items of workers that do not respond, for example because their process is frozen.
 //!
 //! A turn has no effects, so a second worker may run it. A slow turn stays leased, and is offered to all other streams. If
 //! one of them claims it, the first lease ends. Activities and operations of entities have effects, and stay with their worker until
@@ -12,14 +12,14 @@ use crate::queue::Entry;
 use crate::{Item, WorkKind};
 
 impl Dispatcher {
-    /// Offers the turns that were leased for longer than `patience` to other streams, and ends the stalls and suspicions that are
-    /// over. The patience doubles each time that a turn changes its worker, so that one that is slow everywhere still ends.
-    pub fn check_leases(&mut self, patience: Duration) {
+    /// Offers the turns that were leased for longer than `timeout` to other streams, and ends the stalls and suspicions that are
+    /// over. The timeout doubles each time that a turn changes its worker, so that one that is slow everywhere still ends.
+    pub fn check_leases(&mut self, timeout: Duration) {
         self.stalls.expire(self.now);
         let slow = self.leases.numbers(|lease| {
             let may_move = matches!(lease.body, Body::Turn(_)) && lease.is_running();
-            let allowed = || patience * (1 << self.tracker.failures(&lease.item).0.min(10));
-            may_move && !patience.is_zero() && self.now.since(lease.since) > allowed()
+            let allowed = || timeout * (1 << self.tracker.failures(&lease.item).0.min(10));
+            may_move && !timeout.is_zero() && self.now.since(lease.since) > allowed()
         });
         for number in slow {
             if let Some(lease) = self.leases.set_offered(number, true)
@@ -38,7 +38,7 @@ impl Dispatcher {
         self.leases.clear_suspects(self.now, &mut self.effects);
     }
 
-    /// Ends the lease of a slow turn that another stream claims. Returns false if the answer has arrived meanwhile.
+    /// Ends the lease of a slow turn that another stream claims. Returns false if the response has arrived meanwhile.
     pub(super) fn take_from_slow_worker(&mut self, number: u64) -> bool {
         // The claim has removed the queue entry.
         self.leases.set_offered(number, false);
@@ -53,7 +53,7 @@ impl Dispatcher {
         let stats = &mut self.recorder.stats;
         stats.work(lease.item.key().hub, lease.item.kind()).lost += 1;
         if let Some(entry) = self.tracker.get_mut(&lease.item) {
-            entry.count_setback();
+            entry.count_failed_delivery();
         }
         self.stalls.begin(self.partition, lease, self.now);
         true
@@ -65,8 +65,8 @@ impl Dispatcher {
         let mut items = Vec::new();
         for number in self.leases.overdue(self.now, max) {
             let lease = self.leases.by_number(number).expect("just seen");
-            // Its worker has not given up, so the answer may still arrive.
-            self.tokenless.expect_answer(lease);
+            // Its worker has not given up, so the response may still arrive.
+            self.tokenless.expect_response(lease);
             items.push(lease.item.clone());
             self.abandon(lease.id, true);
         }

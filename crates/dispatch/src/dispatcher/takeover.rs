@@ -42,7 +42,7 @@ impl Dispatcher {
     /// Delays an item that has been ready since this time, until it is passed to [`Dispatcher::offer_delayed`]. Returns `None` if the
     /// item is already queued, delayed or leased.
     pub(super) fn withhold(&mut self, item: Item, class: Class, since: Timestamp) -> Option<Offer> {
-        if self.tracker.place(&item).is_some() {
+        if self.tracker.state(&item).is_some() {
             return None;
         }
         let ticket = self.leases.next_number();
@@ -67,7 +67,7 @@ impl Dispatcher {
         let Some((item, class, body)) = leased_item(tables, lease)? else {
             return Ok(Takeover::Ended);
         };
-        match self.tracker.place(&item) {
+        match self.tracker.state(&item) {
             Some(ItemState::Leased { lease: held }) if held == lease.id.number => {
                 return Ok(Takeover::Declined);
             }

@@ -74,10 +74,10 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Lets a sub-orchestration that waits for a place begin above the limit. It still follows rates and pauses.
+    /// Lets a sub-orchestration that waits for a slot begin above the limit. It still follows rates and pauses.
     pub fn lend_slot(&mut self, key: &InstanceKey) {
         let item = Item::Turn(key.clone());
-        if let Some(ItemState::Queued { ticket, lost }) = self.tracker.place(&item)
+        if let Some(ItemState::Queued { ticket, lost }) = self.tracker.state(&item)
             && let Some(class) = self.flow_control.lend_slot(key)
         {
             self.purge(key, item.kind(), |it| it == ticket);
@@ -113,10 +113,10 @@ impl Dispatcher {
         let needs_instance_slot =
             self.flow_control
                 .count_instance(tables, key, (&self.tracker, &self.leases))?;
-        // The completion of a lost turn would begin its instance without a place.
+        // The completion of a lost turn would begin its instance without a slot.
         if needs_instance_slot
             && let Some(ItemState::Queued { lost, .. } | ItemState::Delayed { lost, .. }) =
-                self.tracker.place(&Item::Turn(key.clone()))
+                self.tracker.state(&Item::Turn(key.clone()))
             && let Some(number) = lost
         {
             self.end_lease(number);
@@ -126,7 +126,7 @@ impl Dispatcher {
 
     /// Puts an entry into the ordinary queue or to the gate, unless it is outdated.
     fn sort_entry(&mut self, tables: &mut dyn Tables, entry: Entry) -> Result<(), TableFault> {
-        let is_current = match self.tracker.place(&entry.item) {
+        let is_current = match self.tracker.state(&entry.item) {
             Some(ItemState::Queued { ticket, .. } | ItemState::Delayed { ticket, .. }) => {
                 ticket == entry.ticket
             }

@@ -21,10 +21,10 @@ mod extensions;
 mod failures;
 mod fairness;
 mod holds;
+mod instance_slots;
 mod memory;
 mod overlong;
 mod pacing;
-mod places;
 mod takeover;
 mod tokenless;
 
@@ -253,16 +253,16 @@ impl Fixture {
         let mut tickets = HashSet::default();
         let mut delayed = HashSet::default();
         let mut tracked_leases = HashSet::default();
-        for (item, place) in dispatcher.tracker.all() {
-            match place {
+        for (item, state) in dispatcher.tracker.all() {
+            match state {
                 ItemState::Queued { ticket, .. } => drop(tickets.insert(ticket)),
                 ItemState::Delayed { ticket, .. } => drop(delayed.insert(ticket)),
                 ItemState::Leased { .. } => {}
             }
-            if let Some(number) = place.delivery() {
+            if let Some(number) = state.delivery() {
                 let lease = dispatcher.leases.by_number(number).expect("it lasts");
                 assert_eq!(lease.item, item, "the lease is of its item");
-                let lost = !matches!(place, ItemState::Leased { .. });
+                let lost = !matches!(state, ItemState::Leased { .. });
                 assert!(!lost || lease.is_lost(), "{item:?} was lost");
                 tracked_leases.insert(number);
             }
@@ -357,16 +357,18 @@ impl Fixture {
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect();
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions,
             ..TurnResponse::default()
         };
-        let turn = decide(context, answer, self.now, &mut || ExecutionId::new("fresh"));
+        let turn = decide(context, response, self.now, &mut || {
+            ExecutionId::new("fresh")
+        });
         self.apply(Command::CompleteTurn(Box::new(turn)))
     }
 
     /// Completes a turn as a worker does, and settles its lease.
-    fn answer(&mut self, lease: LeaseId, actions: Vec<Action>) {
+    fn respond(&mut self, lease: LeaseId, actions: Vec<Action>) {
         if let Some(BegunTurn { context, .. }) = self.dispatcher.leases.begin_turn(lease) {
             self.complete(&context, actions);
             self.dispatcher.settle(lease, Settled::Over);
@@ -651,7 +653,7 @@ fn a_result_that_is_committed_after_its_caller_has_gone_ends_the_lease() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![activity("X")]);
+    fixture.respond(lease, vec![activity("X")]);
     let lease = lease_of(&fixture.claim(&stream, WorkKind::Activity)[0]);
     let activity = fixture.dispatcher.begin_activity(lease).expect("leased");
     fixture.dispatcher.settle(lease, Settled::Unknown);

@@ -1,7 +1,7 @@
-//! Searches for a deadlock on the places of task queues, and chooses the sub-orchestrations that end it.
+//! Searches for a deadlock on the slots of task queues, and chooses the sub-orchestrations that end it.
 //!
 //! ```text
-//!   account ──► the limit that is reached ──► each holder ──► its sub-orchestrations ──► … ──► one that waits for a place
+//!   account ──► the limit that is reached ──► each holder ──► its sub-orchestrations ──► … ──► one that waits for a slot
 //!      ▲                                                                                              │
 //!      └──────────────────────────────────────────────────────────────────────────────────────────────┘
 //! ```
@@ -10,7 +10,7 @@
 //! read at different times. That is sound, because none of them can get out of a deadlock by itself.
 //!
 //! A record names only its parent, so the rule that a sub-orchestration does not count beside its parent misses other ancestors.
-//! The search knows them. In a deadlock, each holder *lends* its place to one descendant that waits in the same task queue. No
+//! The search knows them. In a deadlock, each holder *lends* its slot to one descendant that waits in the same task queue. No
 //! instance of another tree gets in. Timers and events are ignored, so a holder that one of these would wake may lend, too.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +47,7 @@ pub struct Scope {
 /// The reason why an instance does not continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Awaits {
-    /// It waits for a place of this account.
+    /// It waits for a slot in this account.
     Place(Account),
     /// It waits for these sub-orchestrations, and has no work item.
     Children(Vec<InstanceId>),
@@ -57,7 +57,7 @@ pub enum Awaits {
 
 /// Reads the state of one task hub from all partitions.
 pub trait Lookup {
-    /// Returns up to `limit` holders, each with its tenant; `None` if a partition does not answer.
+    /// Returns up to `limit` holders, each with its tenant; `None` if a partition does not respond.
     fn holders(
         &self,
         scope: &Scope,
@@ -73,13 +73,13 @@ pub trait Lookup {
 pub enum Finding {
     /// No deadlock was found.
     Nothing,
-    /// A deadlock, which ends if these sub-orchestrations begin in the places of their ancestors.
+    /// A deadlock, which ends if these sub-orchestrations begin in the slots of their ancestors.
     Borrowers(Vec<InstanceId>),
     /// A deadlock that only an operator can end.
     Deadlock(Deadlock),
 }
 
-/// Places that never become free.
+/// Slots that never become free.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Deadlock {
     /// The limit that they belong to.
@@ -114,7 +114,7 @@ impl Scope {
     }
 }
 
-/// Finds out whether the places for which an account waits can become free.
+/// Finds out whether the slots for which an account waits can become free.
 pub async fn search(lookup: &impl Lookup, queues: &HubQueues, account: &Account) -> Finding {
     let mut graph = Graph::default();
     let Some(scope) = graph.explore(lookup, queues, account).await else {
@@ -142,7 +142,7 @@ struct Graph {
     seen: BTreeSet<InstanceId>,
     unread: Vec<InstanceId>,
     parents: BTreeMap<InstanceId, InstanceId>,
-    /// The instances that wait for a place.
+    /// The instances that wait for a slot.
     waiting: BTreeMap<InstanceId, Account>,
 }
 
@@ -163,8 +163,8 @@ impl Graph {
             let rest = self.unread.len().saturating_sub(read.clamp(1, READS_MAX));
             let ids = self.unread.split_off(rest);
             let reads = Vec::from_iter(ids.iter().map(|id| lookup.awaits(id)));
-            let answers = join_all(reads).await;
-            for (id, awaits) in ids.into_iter().zip(answers) {
+            let results = join_all(reads).await;
+            for (id, awaits) in ids.into_iter().zip(results) {
                 match awaits {
                     Awaits::Place(account) => {
                         self.follow_holders(lookup, queues, &account).await?;
@@ -260,7 +260,7 @@ impl Graph {
         let holders = self.holders.iter();
         let holders = holders.flat_map(|(account, ids)| ids.iter().map(move |id| (id, account)));
         let all: BTreeMap<&InstanceId, &Account> = holders.collect();
-        // A place that a descendant uses already is not lent again.
+        // A slot that a descendant uses already is not lent again.
         let mut lenders = all.clone();
         for (id, account) in &all {
             for ancestor in self.ancestors(id) {

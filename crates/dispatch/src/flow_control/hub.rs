@@ -8,7 +8,7 @@ use longhaul_limiter::{Account, Gate, HubQueues, Permitted, Priority, QueueName,
 use longhaul_types::{HubId, Timestamp};
 use tokio::sync::Notify;
 
-use super::places::InstanceSlots;
+use super::instance_slots::InstanceSlots;
 use super::sorting::Resorting;
 use super::{HubGate, instant};
 use crate::lease::Charge;
@@ -28,7 +28,7 @@ const RATE_SECONDS: usize = 5;
 #[derive(Debug)]
 pub(crate) struct LimitedHub {
     pub(crate) gate: HubGate,
-    pub(crate) places: InstanceSlots,
+    pub(crate) instance_slots: InstanceSlots,
     pub(crate) totals: BTreeMap<QueueName, Totals>,
     /// Items from before a change of the definitions.
     pub(super) resorting: Resorting,
@@ -49,7 +49,7 @@ impl Default for LimitedHub {
     fn default() -> Self {
         Self {
             gate: Gate::new(Arc::default()),
-            places: InstanceSlots::default(),
+            instance_slots: InstanceSlots::default(),
             totals: BTreeMap::new(),
             resorting: Resorting::default(),
             offered: Offered::default(),
@@ -64,7 +64,7 @@ impl LimitedHub {
     pub(super) fn define(&mut self, new: Arc<HubQueues>) -> Arc<HubQueues> {
         let old = self.gate.queues().clone();
         self.totals.retain(|name, _| new.get(name).is_some());
-        self.places.waiting.forget_deadlocks();
+        self.instance_slots.waiting.forget_deadlocks();
         self.session_job.iter().for_each(|it| it.notify_one());
         if !new.needs_limiter() {
             self.session_job = None;
@@ -150,10 +150,13 @@ impl LimitedHub {
         if self.gate.has_urgent_news() {
             self.session_job.iter().for_each(|it| it.notify_one());
         }
-        if !self.resorting.is_empty() || !self.places.are_counted() {
+        if !self.resorting.is_empty() || !self.instance_slots.are_counted() {
             return Some(instant() + SLICE_PAUSE);
         }
-        let due = [self.gate.next_expiry(), self.places.waiting.next_search()];
+        let due = [
+            self.gate.next_expiry(),
+            self.instance_slots.waiting.next_search(),
+        ];
         due.into_iter().flatten().min()
     }
 

@@ -9,9 +9,9 @@ use longhaul_engine::{Instance, Status, TableFault, Tables};
 use longhaul_limiter::{Hold, LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
 use longhaul_types::{HubId, Timestamp};
 
-use super::places::counts;
+use super::instance_slots::counts;
 use super::{FlowControl, LimitedHub};
-use crate::lease::redelivery_policy::SETBACKS_FOR_LEFTOVERS;
+use crate::lease::redelivery_policy::FAILED_DELIVERIES_FOR_LEFTOVERS;
 use crate::queue::{End, Entry, Queued};
 use crate::{BatchLimits, Class, Item, ItemTracker};
 
@@ -101,7 +101,7 @@ impl LimitedHub {
         let selection = queues.select(work)?;
         let needs_instance_slot = |it: &Instance| {
             it.status == Status::Pending
-                && !self.places.is_starting(&item.key().id)
+                && !self.instance_slots.is_starting(&item.key().id)
                 && counts(queues, &selection.queue, work, it)
         };
         let need = match item {
@@ -253,7 +253,7 @@ impl FlowControl {
         else {
             return Ok(Some(entry));
         };
-        let place = match (need, entry.end) {
+        let position = match (need, entry.end) {
             (Need::Start, _) if is_given_back => Place::Since(micros(entry.since)),
             (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
             (_, End::Front) => Place::First,
@@ -272,13 +272,13 @@ impl FlowControl {
             need,
             is_given_back,
         };
-        limited.gate.hold(key, tenant, place, queued);
+        limited.gate.hold(key, tenant, position, queued);
         Ok(None)
     }
 
-    /// Notes whether an entry is the first turn of a sub-orchestration that waits for a place. Returns whether it is a first turn that
+    /// Notes whether an entry is the first turn of a sub-orchestration that waits for a slot. Returns whether it is a first turn that
     /// has come back so often that other work goes first. Otherwise the oldest instances, which no worker begins, would use up the
-    /// places and the rate again and again.
+    /// slots and the rate again and again.
     fn note_first_turn(
         &mut self,
         tables: &mut dyn Tables,
@@ -297,17 +297,18 @@ impl FlowControl {
         else {
             return Ok(false);
         };
-        let places = &mut limited.places;
+        let instance_slots = &mut limited.instance_slots;
         match selected {
             Some((selection, Some(Need::Start))) if instance.parent.is_some() => {
-                places
+                instance_slots
                     .waiting
                     .insert(&key.id, selection.account(), entry.class.clone());
             }
-            _ => places.waiting.remove(&key.id),
+            _ => instance_slots.waiting.remove(&key.id),
         }
         let (failed_deliveries, _) = tracker.failures(&entry.item);
-        Ok(failed_deliveries >= SETBACKS_FOR_LEFTOVERS && !places.is_starting(&key.id))
+        Ok(failed_deliveries >= FAILED_DELIVERIES_FOR_LEFTOVERS
+            && !instance_slots.is_starting(&key.id))
     }
 
     /// Returns how often items were sorted again; `None` while that keeps items out of the queues, of one hub or of any.

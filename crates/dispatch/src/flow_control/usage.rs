@@ -1,6 +1,6 @@
 //! Counts the activities and batches of task queues that are at workers.
 //!
-//! An activity counts until its worker answers or is lost, even if its result is no longer wanted: no SDK can be told to stop it.
+//! An activity counts until its worker responds or is lost, even if its result is no longer wanted: no SDK can be told to stop it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ impl FlowControl {
         }
     }
 
-    /// Stops counting a lease, because its worker has answered or is lost.
+    /// Stops counting a lease, because its worker has responded or is lost.
     pub(crate) fn end_lease(&mut self, number: u64) {
         self.remove_lease(number);
     }
@@ -102,8 +102,8 @@ impl FlowControl {
         self.end_voided(|it| it.stream == stream);
     }
 
-    /// Follows a worker's answer under a lease that has ended.
-    pub(crate) fn note_late_answer(&mut self, id: LeaseId) {
+    /// Follows a worker's response under a lease that has ended.
+    pub(crate) fn note_late_response(&mut self, id: LeaseId) {
         if self
             .leases
             .get(&id.number)
@@ -114,7 +114,7 @@ impl FlowControl {
     }
 
     /// Does the same for a worker that echoes no tokens.
-    pub fn note_late_answer_of(&mut self, key: &InstanceKey, task_id: i32) {
+    pub fn note_late_response_of(&mut self, key: &InstanceKey, task_id: i32) {
         self.end_voided(|it| it.key == *key && it.task_ids.contains(&task_id));
     }
 

@@ -1,6 +1,6 @@
-//! Tracks the sub-orchestrations that wait for a place, and decides when to [search](crate::deadlocks) for a deadlock.
+//! Tracks the sub-orchestrations that wait for a slot, and decides when to [search](crate::deadlocks) for a deadlock.
 //!
-//! Every deadlock on places includes such a sub-orchestration. Without any, no search runs and no timer is set.
+//! Every deadlock on slots includes such a sub-orchestration. Without any, no search runs and no timer is set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -16,11 +16,11 @@ use crate::deadlocks::{Deadlock, Finding};
 /// How long the first sub-orchestration of an account waits before the first search.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Bounds of the pause between two searches. It is half of the time since the wait began, or since places were last lent.
+/// Bounds of the pause between two searches. It is half of the time since the wait began, or since slots were last lent.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// The sub-orchestrations of a hub that wait for a place.
+/// The sub-orchestrations of a hub that wait for a slot.
 #[derive(Debug, Default)]
 pub(crate) struct WaitingChildren {
     children: BTreeMap<InstanceId, (Account, Class)>,
@@ -33,7 +33,7 @@ pub(crate) struct WaitingChildren {
 
 #[derive(Clone, Copy, Debug)]
 struct Schedule {
-    /// When the wait began, or places were last lent.
+    /// When the wait began, or slots were last lent.
     since: Instant,
     due: Instant,
 }
@@ -147,7 +147,7 @@ impl FlowControl {
     pub fn take_due_searches(&mut self, limit: usize) -> Vec<(HubId, Account)> {
         let (now, mut due) = (instant(), Vec::new());
         for (hub, limited) in &mut self.hubs {
-            let accounts = std::iter::from_fn(|| limited.places.waiting.take_due(now));
+            let accounts = std::iter::from_fn(|| limited.instance_slots.waiting.take_due(now));
             due.extend(accounts.take(limit).map(|it| (*hub, it)));
         }
         due
@@ -158,7 +158,7 @@ impl FlowControl {
         let Some(limited) = self.hub_mut(hub) else {
             return;
         };
-        let (waiting, now) = (&mut limited.places.waiting, instant());
+        let (waiting, now) = (&mut limited.instance_slots.waiting, instant());
         let Some(Schedule { mut since, .. }) = waiting.schedules.get(account).copied() else {
             return;
         };

@@ -3,7 +3,7 @@
 //! ```text
 //!   the leader's node                                      every node
 //!   Dispatcher ─ overdue classes ─► IdleCheck ─── ask ───► WorkerStreams::idle_streams
-//!                                   Sightings ◄── the stream that has been idle longest
+//!                                   Observations ◄── the stream that has been idle longest
 //!                 the same stream in three rounds ───────► WorkerStreams::offer_again
 //!   MissedWork, a metric and a log line ◄───────────────── it was waiting to be woken
 //! ```
@@ -255,7 +255,7 @@ fn is_excluded(stream: &StreamState, overdue: &OverdueClass) -> bool {
     stream.spec.hub == overdue.instance.hub
         && (stream.is_stalled()
             || Work::for_any_fit(*kind, class)
-                .check_setbacks(stream)
+                .check_failed_deliveries(stream)
                 .is_err()
             || (class.suspicion.is_lost() && stream.suspects.may_have_others()))
 }

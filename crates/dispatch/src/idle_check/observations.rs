@@ -162,9 +162,9 @@ mod tests {
 
     /// Runs a round for each letter: `a` and `b` are streams that have long been idle, `c` is one that is free for a moment, and in `-`
     /// only other work is overdue. Returns `!` for each round in which the work is due, and `r` if it is so again.
-    fn verdicts(rounds: &str) -> String {
+    fn outcomes(rounds: &str) -> String {
         let mut observations = Observations::default();
-        let verdict = |letter| {
+        let outcome = |letter| {
             let work = overdue(if letter == '-' { "Other" } else { "Charge" }, 9);
             let classes = observations.begin_round(vec![work]).expect("overdue");
             let streams = match letter {
@@ -179,7 +179,7 @@ mod tests {
                 _ => '!',
             }
         };
-        rounds.chars().map(verdict).collect()
+        rounds.chars().map(outcome).collect()
     }
 
     #[test]
@@ -192,7 +192,7 @@ mod tests {
             ("cccccc", "......"),
             (" aaaaaaa", "......!r"),
         ] {
-            assert_eq!(verdicts(rounds), expected, "{rounds}");
+            assert_eq!(outcomes(rounds), expected, "{rounds}");
         }
     }
 

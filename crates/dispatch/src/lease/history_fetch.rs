@@ -1,7 +1,7 @@
 //! Tells a failed orchestration from a worker that could not fetch the history.
 //!
 //! A long history is not in the work item, and the worker fetches it with another call. Source: if that call breaks, .NET 1.25
-//! and later versions of the JavaScript SDK answer the turn with a failure of the orchestration.
+//! and later versions of the JavaScript SDK complete the turn with a failure of the orchestration.
 
 use longhaul_engine::Status;
 use longhaul_engine::turn::{Action, Decided, TurnResponse};
@@ -22,8 +22,8 @@ pub enum HistoryFetch {
 }
 
 impl HistoryFetch {
-    /// Returns whether an answer is a failure that may be due to the fetch, and not to the orchestrator.
-    pub fn explains(self, answer: &TurnResponse) -> bool {
+    /// Returns whether a response is a failure that may be due to the fetch, and not to the orchestrator.
+    pub fn explains(self, response: &TurnResponse) -> bool {
         let [
             Decided {
                 id,
@@ -34,7 +34,7 @@ impl HistoryFetch {
                         ..
                     },
             },
-        ] = &answer.actions[..]
+        ] = &response.actions[..]
         else {
             return false;
         };
@@ -81,7 +81,7 @@ mod tests {
     fn only_a_failure_without_the_history_is_blamed_on_the_fetch() {
         use HistoryFetch::{Incomplete, NotNeeded, Sent};
         let transport = "Grpc.Core.RpcException";
-        for (fetch, answer, is_explained) in [
+        for (fetch, response, is_explained) in [
             (Incomplete, failing(0, "Error"), true),
             (Sent, failing(0, transport), true),
             (Sent, failing(7, transport), false),
@@ -90,9 +90,9 @@ mod tests {
             (Incomplete, TurnResponse::default(), false),
         ] {
             assert_eq!(
-                fetch.explains(&answer),
+                fetch.explains(&response),
                 is_explained,
-                "{fetch:?} {answer:?}"
+                "{fetch:?} {response:?}"
             );
         }
     }

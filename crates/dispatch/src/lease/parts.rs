@@ -47,7 +47,7 @@ impl<T> Parts<T> {
 }
 
 impl Parts<TurnResponse> {
-    /// Merges all parts into one answer: the actions of all parts in order, and everything else from the first part.
+    /// Merges all parts into one response: the actions of all parts in order, and everything else from the first part.
     pub fn whole(&self) -> Option<TurnResponse> {
         let mut parts = self.all();
         let mut whole = parts.next()?.clone();

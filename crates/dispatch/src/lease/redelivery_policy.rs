@@ -11,8 +11,8 @@ use std::time::Duration;
 /// Longest delay of an item that is not parked.
 pub(crate) const DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Setbacks in a row from which a first turn gets only the permits that no other work wants.
-pub(crate) const SETBACKS_FOR_LEFTOVERS: u32 = 2;
+/// Failed deliveries in a row from which a first turn gets only the permits that no other work wants.
+pub(crate) const FAILED_DELIVERIES_FOR_LEFTOVERS: u32 = 2;
 
 /// The reason why an item is offered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ pub enum Asked {
 #[derive(Debug, Default)]
 pub(super) struct Session {
     /// Number of completions that were committed. The client has kept the lease after each of them.
-    answers: u32,
+    completions: u32,
     /// Whether the client wants to keep the lease after the completion that is being committed.
     pub(super) keep: bool,
     /// Number of completion calls.
@@ -40,8 +40,8 @@ pub(super) struct Session {
 impl Session {
     /// Begins a call with the completion that has the number `count`. It replaces any earlier call.
     pub(super) fn begin_call(&mut self, count: u32, has_work: bool) -> Asked {
-        let is_now = count == self.answers && has_work;
-        if !is_now && count.checked_add(1) != Some(self.answers) {
+        let is_now = count == self.completions && has_work;
+        if !is_now && count.checked_add(1) != Some(self.completions) {
             return Asked::Nothing;
         }
         self.calls += 1;
@@ -58,7 +58,7 @@ impl Session {
     /// Follows the commit of a completion.
     pub(super) fn commit(&mut self) {
         self.keep = false;
-        self.answers += 1;
+        self.completions += 1;
         self.parts.clear();
     }
 

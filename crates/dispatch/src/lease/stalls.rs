@@ -11,14 +11,14 @@ use super::{Holder, Lease, LeaseId};
 use crate::{StreamAddress, StreamState};
 
 /// How long a stream that has lost a turn and completes nothing gets no new items. By then, its node has found out whether
-/// the worker answers pings.
+/// the worker responds to pings.
 const STALL: Duration = Duration::from_secs(40);
 
 /// The streams that are stalled because of a turn of one partition.
 #[derive(Debug, Default)]
 pub(crate) struct Stalls(Vec<Stall>);
 
-/// A stream that has lost a turn. It gets no new items until its worker answers, or this is dropped.
+/// A stream that has lost a turn. It gets no new items until its worker responds, or this is dropped.
 #[derive(Debug)]
 struct Stall {
     stream: Arc<StreamState>,
@@ -36,12 +36,12 @@ impl Drop for Stall {
 }
 
 impl Stalls {
-    /// Stalls the stream of a turn that was taken over, unless its worker has answered anything since it got that turn.
+    /// Stalls the stream of a turn that was taken over, unless its worker has sent any response since it got that turn.
     pub(crate) fn begin(&mut self, partition: PartitionId, lease: Lease, now: Timestamp) {
         let Holder::Connected(stream) = lease.holder else {
             return;
         };
-        if stream.answered_at.load(Ordering::Relaxed) > lease.since.seconds {
+        if stream.responded_at.load(Ordering::Relaxed) > lease.since.seconds {
             return;
         }
         if !stream.is_stalled() {
@@ -66,21 +66,25 @@ impl Stalls {
     pub(crate) fn expire(&mut self, now: Timestamp) {
         self.0.retain(|it| {
             now.since(it.since) < STALL
-                && it.stream.answered_at.load(Ordering::Relaxed) < it.since.seconds
+                && it.stream.responded_at.load(Ordering::Relaxed) < it.since.seconds
         });
     }
 
-    /// Ends the stall of a stream whose late answer shows that its worker lives. `is_answered` gets the lease and the instance of
+    /// Ends the stall of a stream whose late response shows that its worker lives. `matches_response` gets the lease and the instance of
     /// each turn.
-    pub(crate) fn note_answer(
+    pub(crate) fn note_response(
         &mut self,
         now: Timestamp,
-        is_answered: impl Fn(LeaseId, &InstanceKey) -> bool,
+        matches_response: impl Fn(LeaseId, &InstanceKey) -> bool,
     ) {
-        if let Some(index) = self.0.iter().position(|it| is_answered(it.lease, &it.key)) {
+        if let Some(index) = self
+            .0
+            .iter()
+            .position(|it| matches_response(it.lease, &it.key))
+        {
             let Stall { stream, .. } = &self.0.swap_remove(index);
             let at = stream.stalled_at.load(Ordering::Relaxed).max(now.seconds);
-            stream.answered_at.fetch_max(at, Ordering::Relaxed);
+            stream.responded_at.fetch_max(at, Ordering::Relaxed);
         }
     }
 

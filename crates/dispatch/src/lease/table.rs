@@ -77,7 +77,7 @@ impl LeaseTable {
 
     /// Returns the newest lease under which an item may be completed.
     pub(crate) fn of_item(&self, tracker: &ItemTracker, item: &Item) -> Option<&Lease> {
-        self.by_number(tracker.place(item)?.delivery()?)
+        self.by_number(tracker.state(item)?.delivery()?)
     }
 
     /// Returns the lease of an activity by the task id or the alias that its worker got. Returns `None` unless exactly one lease
@@ -91,7 +91,7 @@ impl LeaseTable {
         let has_id = |lease: &Lease| matches!(lease.body, Body::Activity { task_id: it, .. } if it == task_id);
         let mut candidates = tracker
             .activities(key)
-            .filter_map(|place| self.by_number(place.delivery()?))
+            .filter_map(|state| self.by_number(state.delivery()?))
             .filter(|it| {
                 it.task_alias() == Some(task_id) || (has_id(it) && !it.delivery.has_alias)
             });
@@ -212,7 +212,7 @@ impl LeaseTable {
                 effects.woken.push((stream.spec.hub, kind, class));
             }
             self.remove_from_stream(stream.id, number);
-            stream.end_lease(kind, number, !lease.owes_answer);
+            stream.end_lease(kind, number, !lease.owes_response);
         }
         Some(lease)
     }
@@ -228,7 +228,7 @@ impl LeaseTable {
     /// Keeps a lease whose stream has ended, or whose worker has not reconnected.
     pub(crate) fn lose(&mut self, number: u64) -> Option<&Lease> {
         if let Some(lease) = self.leases.get_mut(&number) {
-            lease.owes_answer &= !lease.is_with_token_worker();
+            lease.owes_response &= !lease.is_with_token_worker();
         }
         self.set_holder(number, Holder::Lost)
     }
@@ -376,7 +376,7 @@ impl LeaseTable {
         let lease = self.get_mut(id)?;
         let work = read(lease)?;
         lease.committing += 1;
-        lease.owes_answer = false;
+        lease.owes_response = false;
         Some(work)
     }
 
@@ -391,10 +391,10 @@ impl LeaseTable {
         Some(lease)
     }
 
-    /// Records that no answer is expected under a lease any more.
-    pub(crate) fn expect_no_answer(&mut self, id: LeaseId) -> Option<&Lease> {
+    /// Records that no response is expected under a lease any more.
+    pub(crate) fn expect_no_response(&mut self, id: LeaseId) -> Option<&Lease> {
         let lease = self.get_mut(id)?;
-        lease.owes_answer = false;
+        lease.owes_response = false;
         Some(lease)
     }
 }

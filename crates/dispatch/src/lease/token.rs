@@ -221,13 +221,13 @@ mod tests {
     #[test]
     fn a_changed_or_cut_text_is_nothing() {
         let (_, token) = token("order-1");
-        for place in 0..token.len() {
+        for index in 0..token.len() {
             for other in ["A", "b", "7", "-", "=", "é", ""] {
                 let mut changed = token.clone();
-                changed.replace_range(place..=place, other);
+                changed.replace_range(index..=index, other);
                 if changed != token {
                     let opened = tokens().open(count(), HUB, KIND, &changed);
-                    assert_eq!(opened, None, "{other:?} at {place}");
+                    assert_eq!(opened, None, "{other:?} at {index}");
                 }
             }
         }

@@ -72,9 +72,9 @@ pub(super) struct Probing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Response {
     Unknown,
-    /// It has answered later items, and never a probe. It is not the SDK for which it was taken.
+    /// It has responded to later items, but never to a probe. It is not the SDK for which it was taken.
     Ignores,
-    Answers,
+    Responds,
 }
 
 #[derive(Debug)]
@@ -82,8 +82,8 @@ struct Round {
     sent_at: Instant,
     /// Number of the items that were sent before the probes, by kind, less all items that have ended since.
     earlier: [u32; 3],
-    /// Number of answers for which the activities that were sent before the probes can still account.
-    answers_owed: i64,
+    /// Number of responses for which the activities that were sent before the probes can still account.
+    responses_owed: i64,
     hold: Option<Hold>,
     /// Whether `earlier` has fallen after the held calls ended, so that the round may miss a thread.
     is_inexact: bool,
@@ -110,7 +110,7 @@ impl Round {
     fn end(&self) -> Option<Instant> {
         match &self.hold {
             Some(hold) => Some(hold.until + SETTLE),
-            None => (self.answers_owed < 0).then(|| self.sent_at + LOST_AFTER),
+            None => (self.responses_owed < 0).then(|| self.sent_at + LOST_AFTER),
         }
     }
 }
@@ -132,8 +132,8 @@ impl Probing {
         self.response == Response::Ignores
     }
 
-    pub(super) fn is_answered(&self) -> bool {
-        self.response == Response::Answers
+    pub(super) fn has_response(&self) -> bool {
+        self.response == Response::Responds
     }
 
     /// Ends the pause, because the next round may find more threads.
@@ -178,7 +178,7 @@ impl Probing {
         let replaced = self.round.replace(Round {
             sent_at: now,
             earlier: sent,
-            answers_owed: sent[WorkKind::Activity as usize].into(),
+            responses_owed: sent[WorkKind::Activity as usize].into(),
             hold: None,
             is_inexact: false,
         });
@@ -195,14 +195,14 @@ impl Probing {
                 is_settling && kind != WorkKind::Orchestration && ends.all().min(*earlier) > 0;
             *earlier = earlier.saturating_sub(ends.all());
             if kind == WorkKind::Activity {
-                round.answers_owed -= i64::from(ends.answered);
+                round.responses_owed -= i64::from(ends.responded);
             }
         }
     }
 
     /// See [`Pace::hold`](super::Pace::hold).
     pub(super) fn hold(&mut self, number: u64, index: u32, now: Instant) -> Option<Instant> {
-        self.response = Response::Answers;
+        self.response = Response::Responds;
         let probe = 1_u64.checked_shl(index)?;
         let round = self.round.as_mut().filter(|_| number == self.number)?;
         let hold = round.hold.get_or_insert(Hold {

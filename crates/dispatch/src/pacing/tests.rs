@@ -38,7 +38,7 @@ enum Event {
     Arrives(Job),
     ProbeCall { round: u64, index: u32 },
     ThreadIsFree,
-    LeaseEnds { is_answered: bool },
+    LeaseEnds { has_response: bool },
     Timer,
 }
 
@@ -53,10 +53,10 @@ struct Model {
     timer: Option<Instant>,
     backlog: VecDeque<Duration>,
     leased: u32,
-    /// By how much the node hears later of a result than the worker gets its response.
+    /// How much later the node receives a result than the worker gets its response.
     report_lag: Duration,
     timeout: Duration,
-    answers_probes: bool,
+    responds_to_probes: bool,
     free_threads: u32,
     queue: VecDeque<Job>,
     /// When each activity has begun, and for how long it had waited inside the worker.
@@ -81,7 +81,7 @@ impl Model {
             leased: 0,
             report_lag: Duration::ZERO,
             timeout: Duration::MAX,
-            answers_probes: true,
+            responds_to_probes: true,
             free_threads: threads,
             queue: VecDeque::new(),
             begun: Vec::new(),
@@ -111,7 +111,7 @@ impl Model {
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Arrives(Job::Probe { .. }) if !self.answers_probes => {}
+            Event::Arrives(Job::Probe { .. }) if !self.responds_to_probes => {}
             Event::Arrives(job) => self.queue.push_back(job),
             Event::ThreadIsFree => self.free_threads += 1,
             Event::ProbeCall { round, index } => {
@@ -121,11 +121,11 @@ impl Model {
                 }
                 self.poll();
             }
-            Event::LeaseEnds { is_answered } => {
+            Event::LeaseEnds { has_response } => {
                 self.leased -= 1;
                 let ends = Ends {
-                    answered: is_answered.into(),
-                    unanswered: (!is_answered).into(),
+                    responded: has_response.into(),
+                    without_response: (!has_response).into(),
                 };
                 self.pace.note_ends(ACTIVITY, ends, self.now);
                 self.poll();
@@ -147,9 +147,9 @@ impl Model {
             Job::Activity { sent_at, takes } => {
                 self.begun.push((self.now - self.start, self.now - sent_at));
                 self.after(takes + 2 * LATENCY, Event::ThreadIsFree);
-                let is_answered = takes < self.timeout;
+                let has_response = takes < self.timeout;
                 let ends_after = takes.min(self.timeout) + LATENCY + self.report_lag;
-                self.after(ends_after, Event::LeaseEnds { is_answered });
+                self.after(ends_after, Event::LeaseEnds { has_response });
             }
         }
     }
@@ -307,8 +307,8 @@ fn a_worker_whose_threads_all_hang_has_room_for_one_item() {
     let mut pace = Pace::new(PYTHON, [LIMIT; 3], 0, now);
     pace.threads = [6; 3];
     let ends = Ends {
-        answered: 0,
-        unanswered: 6,
+        responded: 0,
+        without_response: 6,
     };
     pace.note_ends(ACTIVITY, ends, now);
     assert_eq!(pace.window(ACTIVITY, now), 1);
@@ -317,7 +317,7 @@ fn a_worker_whose_threads_all_hang_has_room_for_one_item() {
 #[test]
 fn a_worker_that_ignores_probes_gets_what_it_asks_for() {
     let mut model = Model::new(PYTHON, LIMIT, Spare::None, &[SECOND; 400]);
-    model.answers_probes = false;
+    model.responds_to_probes = false;
     assert_eq!(model.run().most_leased, LIMIT);
 }
 

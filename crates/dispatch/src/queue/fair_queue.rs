@@ -105,8 +105,8 @@ impl Class {
     /// Returns the class that the items have after this stream has abandoned them, too.
     pub(crate) fn also_rejected_by(self, stream: u64) -> Self {
         let mut streams = self.rejected_by.as_deref().unwrap_or_default().to_vec();
-        if let Err(place) = streams.binary_search(&stream) {
-            streams.insert(place, stream);
+        if let Err(index) = streams.binary_search(&stream) {
+            streams.insert(index, stream);
         }
         Self {
             rejected_by: Some(streams.into()),
@@ -176,7 +176,7 @@ pub(crate) struct FairQueue<F, T> {
     len: usize,
 }
 
-/// The place of a flow among those of its priority.
+/// The position of a flow among those of its priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     /// It was added at the front: the last one first.
@@ -333,11 +333,11 @@ impl<F: Clone + Eq + Hash, T> FairQueue<F, T> {
             let mut flow = self.remove(&class, rank).expect("a ranked flow is there");
             let mut kept = VecDeque::with_capacity(flow.items.len());
             let mut urgent = 0;
-            for (place, item) in flow.items.into_iter().enumerate() {
+            for (index, item) in flow.items.into_iter().enumerate() {
                 if matches(&item) {
                     self.len -= 1;
                 } else {
-                    urgent += usize::from(place < flow.urgent);
+                    urgent += usize::from(index < flow.urgent);
                     kept.push_back(item);
                 }
             }

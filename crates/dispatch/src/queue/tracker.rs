@@ -11,8 +11,8 @@ use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use crate::{Class, Item, WorkKind};
 
-/// Setbacks in a row from which an item is reported to operators. With the delays between them, they take 15 s.
-const REPEATED_SETBACKS: u32 = 5;
+/// Failed deliveries in a row from which an item is reported to operators. With the delays between them, they take 15 s.
+const REPEATED_FAILED_DELIVERIES: u32 = 5;
 
 /// The state of each item in a leader's memory.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub struct ItemTracker {
     parked: [u64; 3],
     /// The tracked instances of which an item has been rejected.
     rejected: BTreeSet<InstanceKey>,
-    /// Numbers of the items by [`Entry::setbacks_kept`].
+    /// Numbers of the items by [`Entry::kept_after`].
     kept: [usize; 2],
     /// The watched items that have changed their state or were removed.
     vacated: Vec<Item>,
@@ -90,13 +90,13 @@ pub(crate) struct ReturnedItem<'a> {
 /// A tracked item.
 #[derive(Debug)]
 pub(crate) struct Entry {
-    pub(crate) place: ItemState,
+    pub(crate) state: ItemState,
     /// When it entered this state.
     since: Timestamp,
     /// Whether it has come back from a worker, or is older than this leadership.
     is_redelivered: bool,
     /// After how many failed deliveries it was last delayed in memory.
-    setbacks_kept: Option<FailedDeliveries>,
+    kept_after: Option<FailedDeliveries>,
     /// Whether it is queued and has room in a window, which has to learn when that ends.
     is_watched: bool,
     /// Recent failures. Few items have any.
@@ -165,20 +165,20 @@ impl ItemState {
 }
 
 impl Entry {
-    fn new(place: ItemState, since: Timestamp) -> Self {
+    fn new(state: ItemState, since: Timestamp) -> Self {
         Self {
-            place,
+            state,
             since,
             is_redelivered: false,
-            setbacks_kept: None,
+            kept_after: None,
             is_watched: false,
             failures: None,
         }
     }
 
-    fn go_to(&mut self, place: ItemState, now: Timestamp) -> &mut Self {
-        self.is_redelivered |= matches!(self.place, ItemState::Leased { .. });
-        self.place = place;
+    fn go_to(&mut self, state: ItemState, now: Timestamp) -> &mut Self {
+        self.is_redelivered |= matches!(self.state, ItemState::Leased { .. });
+        self.state = state;
         self.since = now;
         self
     }
@@ -189,7 +189,7 @@ impl Entry {
     }
 
     /// Counts that the item was abandoned or lost. Returns how often in a row that has happened.
-    pub(crate) fn count_setback(&mut self) -> u32 {
+    pub(crate) fn count_failed_delivery(&mut self) -> u32 {
         let failures = self.failures.get_or_insert_default();
         failures.failed_deliveries = failures.failed_deliveries.saturating_add(1);
         failures.failed_deliveries
@@ -252,8 +252,8 @@ impl ItemTracker {
         }
     }
 
-    pub(crate) fn place(&self, item: &Item) -> Option<ItemState> {
-        self.get(item).map(|entry| entry.place)
+    pub(crate) fn state(&self, item: &Item) -> Option<ItemState> {
+        self.get(item).map(|entry| entry.state)
     }
 
     /// Returns when the item entered its state.
@@ -276,14 +276,14 @@ impl ItemTracker {
 
     /// Returns whether the item is leased under this number. It is not if the lease was lost, even if it may still be completed.
     pub(crate) fn is_leased_as(&self, item: &Item, number: u64) -> bool {
-        self.place(item) == Some(ItemState::Leased { lease: number })
+        self.state(item) == Some(ItemState::Leased { lease: number })
     }
 
     /// Forgets that an item can still be completed under a lease whose stream was lost. The item stays queued or delayed.
     pub(crate) fn forget_lost(&mut self, item: &Item, number: u64) {
         if let Some(entry) = self.get_mut(item)
             && let ItemState::Queued { lost, .. } | ItemState::Delayed { lost, .. } =
-                &mut entry.place
+                &mut entry.state
         {
             lost.take_if(|it| *it == number);
         }
@@ -309,7 +309,7 @@ impl ItemTracker {
         self.put(item, ItemState::Delayed { ticket, lost }, now);
         self.keep(item);
         let (failed_deliveries, parked) = self.failures(item);
-        let is_repeated = failed_deliveries >= REPEATED_SETBACKS;
+        let is_repeated = failed_deliveries >= REPEATED_FAILED_DELIVERIES;
         if parked || is_repeated || self.abandon_reason(item).is_some() {
             self.reject(item, &class.name, now);
         }
@@ -334,7 +334,7 @@ impl ItemTracker {
     }
 
     /// Sets the state that the item enters now. Its failures are kept.
-    pub(crate) fn put(&mut self, item: &Item, place: ItemState, now: Timestamp) -> &mut Entry {
+    pub(crate) fn put(&mut self, item: &Item, state: ItemState, now: Timestamp) -> &mut Entry {
         if !self.instances.contains_key(item.key()) {
             self.instances.insert(item.key().clone(), Items::default());
             self.size.instances += 1;
@@ -343,14 +343,14 @@ impl ItemTracker {
         let activities = items.activities.len();
         let entry = match item {
             Item::Turn(_) | Item::Batch(_) => match &mut items.turn {
-                Some(entry) => entry.go_to(place, now),
-                vacant => vacant.insert(Entry::new(place, now)),
+                Some(entry) => entry.go_to(state, now),
+                vacant => vacant.insert(Entry::new(state, now)),
             },
             Item::Activity(_, seq) => match items.activities.entry(*seq) {
-                btree_map::Entry::Occupied(entry) => entry.into_mut().go_to(place, now),
+                btree_map::Entry::Occupied(entry) => entry.into_mut().go_to(state, now),
                 btree_map::Entry::Vacant(entry) => {
                     self.size.count_activities(activities, activities + 1);
-                    entry.insert(Entry::new(place, now))
+                    entry.insert(Entry::new(state, now))
                 }
             },
         };
@@ -364,7 +364,7 @@ impl ItemTracker {
     pub(crate) fn is_plainly_queued(&self, item: &Item) -> Option<bool> {
         let entry = self.get(item)?;
         Some(
-            matches!(entry.place, ItemState::Queued { lost: None, .. }) && entry.failures.is_none(),
+            matches!(entry.state, ItemState::Queued { lost: None, .. }) && entry.failures.is_none(),
         )
     }
 
@@ -396,7 +396,7 @@ impl ItemTracker {
             return;
         };
         let failed_deliveries = entry.failed_deliveries();
-        if let Some(before) = entry.setbacks_kept.replace(failed_deliveries) {
+        if let Some(before) = entry.kept_after.replace(failed_deliveries) {
             self.kept[before as usize] -= 1;
         }
         self.kept[failed_deliveries as usize] += 1;
@@ -405,23 +405,23 @@ impl ItemTracker {
     /// Returns whether another delay would raise that number above a limit.
     pub(crate) fn would_exceed(&self, item: &Item, limit: usize) -> bool {
         self.get(item).is_some_and(|it| {
-            it.setbacks_kept != Some(it.failed_deliveries())
+            it.kept_after != Some(it.failed_deliveries())
                 && self.kept[it.failed_deliveries() as usize] >= limit
         })
     }
 
     /// Returns that number for items with several failed deliveries.
-    pub(crate) fn kept_after_several_setbacks(&self) -> usize {
+    pub(crate) fn kept_after_several_failed_deliveries(&self) -> usize {
         self.kept[FailedDeliveries::Several as usize]
     }
 
     /// Stops counting an entry that was removed.
     fn release(&mut self, item: &Item, entry: &Entry) {
         self.parked[item.kind() as usize] -= u64::from(entry.is_parked());
-        if let Some(failed_deliveries) = entry.setbacks_kept {
+        if let Some(failed_deliveries) = entry.kept_after {
             self.kept[failed_deliveries as usize] -= 1;
         }
-        if let ItemState::Delayed { ticket, .. } = entry.place {
+        if let ItemState::Delayed { ticket, .. } = entry.state {
             self.delays.remove(&ticket);
         }
         self.vacated.extend(entry.is_watched.then(|| item.clone()));
@@ -441,7 +441,7 @@ impl ItemTracker {
             self.forget(item.key());
         }
         self.release(item, &entry);
-        Some(entry.place)
+        Some(entry.state)
     }
 
     /// Removes the activities of an instance. Returns the states that they were in, in order.
@@ -457,7 +457,7 @@ impl ItemTracker {
         for (seq, entry) in &removed {
             self.release(&Item::Activity(key.clone(), *seq), entry);
         }
-        removed.into_values().map(|entry| entry.place).collect()
+        removed.into_values().map(|entry| entry.state).collect()
     }
 
     fn forget(&mut self, key: &InstanceKey) {
@@ -507,7 +507,7 @@ impl ItemTracker {
                     name,
                     since: *since,
                     is_parked: entry.is_parked(),
-                    leased_at: matches!(entry.place, ItemState::Leased { .. })
+                    leased_at: matches!(entry.state, ItemState::Leased { .. })
                         .then_some(entry.since),
                 })
             })
@@ -515,7 +515,7 @@ impl ItemTracker {
 
     /// Returns since when the item of an instance has been queued under a ticket.
     pub(crate) fn queued_since(&self, key: &InstanceKey, ticket: u64) -> Option<Timestamp> {
-        let has_ticket = |entry: &&Entry| matches!(entry.place, ItemState::Queued { ticket: it, .. } if it == ticket);
+        let has_ticket = |entry: &&Entry| matches!(entry.state, ItemState::Queued { ticket: it, .. } if it == ticket);
         Some(self.instances.get(key)?.entries().find(has_ticket)?.since)
     }
 
@@ -524,7 +524,7 @@ impl ItemTracker {
         let items = self.instances.get(key);
         items
             .into_iter()
-            .flat_map(|items| items.activities.values().map(|entry| entry.place))
+            .flat_map(|items| items.activities.values().map(|entry| entry.state))
     }
 
     /// Returns the parked items of an instance or entity, with their states.
@@ -533,8 +533,8 @@ impl ItemTracker {
         let activities = items.flat_map(|it| it.activities.keys());
         let activities = activities.map(|seq| Item::Activity(key.clone(), *seq));
         let parked = activities.chain([Item::main_of(key)]).filter_map(|item| {
-            let place = self.get(&item).filter(|it| it.is_parked())?.place;
-            Some((item, place))
+            let state = self.get(&item).filter(|it| it.is_parked())?.state;
+            Some((item, state))
         });
         parked.collect()
     }
@@ -575,10 +575,10 @@ impl ItemTracker {
     pub(crate) fn all(&self) -> impl Iterator<Item = (Item, ItemState)> {
         self.instances.iter().flat_map(|(key, items)| {
             let turn = items.turn.iter();
-            let turn = turn.map(|entry| (Item::main_of(key), entry.place));
+            let turn = turn.map(|entry| (Item::main_of(key), entry.state));
             let activities = items.activities.iter();
             turn.chain(
-                activities.map(|(seq, entry)| (Item::Activity(key.clone(), *seq), entry.place)),
+                activities.map(|(seq, entry)| (Item::Activity(key.clone(), *seq), entry.state)),
             )
         })
     }

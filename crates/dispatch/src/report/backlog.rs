@@ -159,9 +159,9 @@ pub fn backlog(dispatcher: &Dispatcher, hub: Option<HubId>) -> Vec<Backlog> {
     }
     let mut rows: Vec<Backlog> = rows.by_name.into_values().collect();
     rows.sort_unstable_by(|a, b| {
-        let place = |row: &Backlog| (row.hub, row.kind as u8);
-        place(a)
-            .cmp(&place(b))
+        let sort_key = |row: &Backlog| (row.hub, row.kind as u8);
+        sort_key(a)
+            .cmp(&sort_key(b))
             .then_with(|| a.name.cmp(&b.name))
             .then_with(|| a.version.cmp(&b.version))
     });
@@ -218,9 +218,9 @@ pub fn take_stats(dispatcher: &mut Dispatcher) -> DispatchStats {
     {
         stats.hubs.entry(delay.hub).or_default().parked += 1;
     }
-    for ((hub, queue), figures) in queue_figures(dispatcher, None) {
+    for ((hub, queue), current) in queue_figures(dispatcher, None) {
         let queue = stats.queue(hub, &queue);
-        (queue.waiting, queue.running) = (figures.waiting, figures.running);
+        (queue.waiting, queue.running) = (current.waiting, current.running);
     }
     stats
 }

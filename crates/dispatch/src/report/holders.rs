@@ -15,7 +15,7 @@ use crate::{Dispatcher, Item, StreamAddress};
 /// Some of the holders of one limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holders {
-    /// Instances with a place, each with its tenant.
+    /// Instances with a slot, each with its tenant.
     pub instances: Vec<(InstanceId, Tenant)>,
     /// Items that count against the concurrency: the orphaned ones first, and then the oldest.
     pub running: Vec<RunningItem>,

@@ -129,7 +129,7 @@ pub fn batch_status(
 
 /// Returns the number of the entity's operations that are leased.
 pub fn operations_out(dispatcher: &Dispatcher, key: &InstanceKey) -> usize {
-    let lease = match dispatcher.tracker.place(&Item::Batch(key.clone())) {
+    let lease = match dispatcher.tracker.state(&Item::Batch(key.clone())) {
         Some(ItemState::Leased { lease }) => dispatcher.leases.by_number(lease),
         Some(ItemState::Queued { .. } | ItemState::Delayed { .. }) | None => None,
     };
@@ -147,7 +147,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
     let held_since = mismatch.as_ref().map(|it| it.since);
     let since = dispatcher.tracker.since(item).or(held_since)?;
     let mut is_taken_over = false;
-    let place = match dispatcher.tracker.place(item) {
+    let location = match dispatcher.tracker.state(item) {
         None | Some(ItemState::Queued { .. }) => ItemLocation::Queued,
         Some(ItemState::Delayed { .. }) if mismatch.is_some() => ItemLocation::Queued,
         Some(ItemState::Delayed { ticket, .. }) => {
@@ -165,7 +165,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
     };
     let (failed_deliveries, parked) = dispatcher.tracker.failures(item);
     let hold = match (
-        dispatcher.tracker.place(item),
+        dispatcher.tracker.state(item),
         dispatcher.flow_control.gate(item.key().hub),
     ) {
         (Some(ItemState::Queued { ticket, .. }), Some(gate)) => gate.find(item.key(), ticket),
@@ -177,7 +177,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         mismatch: mismatch.map(Box::new),
         is_taken_over,
         is_redelivered: dispatcher.tracker.is_redelivered(item),
-        place,
+        place: location,
         since,
         failed_deliveries,
         parked,
@@ -193,7 +193,7 @@ fn on_disk(
     instance: Option<&Instance>,
     since: Timestamp,
 ) -> Option<ItemStatus> {
-    (dispatcher.paging.index().is_some() && dispatcher.tracker.place(item).is_none()).then(|| {
+    (dispatcher.paging.index().is_some() && dispatcher.tracker.state(item).is_none()).then(|| {
         ItemStatus {
             place: ItemLocation::Queued,
             since,

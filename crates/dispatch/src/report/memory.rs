@@ -38,7 +38,7 @@ pub fn lease_bytes(dispatcher: &Dispatcher) -> usize {
     dispatcher.leases.all().len() * WHOLE_LEASE_BYTES
 }
 
-/// Returns the estimated size of the places of instances and the accounts of their tenants in bytes. No checkpoint evicts them.
+/// Returns the estimated size of the slots of instances and the accounts of their tenants in bytes. No checkpoint evicts them.
 pub fn instance_slot_bytes(dispatcher: &Dispatcher) -> usize {
     let gates = dispatcher.flow_control.gates();
     gates.map(|(_, it)| it.account_bytes()).sum()
@@ -49,7 +49,7 @@ pub fn hold_bytes(dispatcher: &Dispatcher) -> usize {
     dispatcher.holds.memory_bytes()
 }
 
-/// Returns the number of a task hub's instances that hold a place.
+/// Returns the number of a task hub's instances that hold a slot.
 pub fn places_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
     let gate = dispatcher.flow_control.gate(hub);
     gate.map_or(0, |it| it.holders().count())

@@ -1,4 +1,4 @@
-//! Describes the items that wait only on disk, for the figures of backlogs, task queues and tenants.
+//! Describes the items that wait only on disk, for the stats of backlogs, task queues and tenants.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

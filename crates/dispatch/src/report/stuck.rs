@@ -30,7 +30,7 @@ pub struct StuckWork {
     gated: Vec<Unaccepted>,
     /// The same on disk.
     pub(super) unread: Vec<UnreadSource>,
-    /// The accounts whose places never become free.
+    /// The accounts whose slots never become free.
     deadlocked: Vec<(HubId, Account)>,
 }
 
@@ -57,7 +57,7 @@ pub enum Source {
     Queued((HubId, WorkKind, Class), Option<Rank>),
     /// Items at the gate of a task hub that no worker accepts.
     Gated(HubId, Option<(InstanceKey, u64)>),
-    /// The sub-orchestrations that wait in a deadlock for the places of an account.
+    /// The sub-orchestrations that wait in a deadlock for the slots of an account.
     Deadlocked((HubId, Account), Option<InstanceId>),
 }
 
@@ -66,16 +66,16 @@ impl StuckWork {
     pub fn find(
         dispatcher: &Dispatcher,
         now: Now,
-        patience: Thresholds,
+        thresholds: Thresholds,
         lacks_workers_for: impl Fn(HubId, WorkKind, &Class) -> Option<Duration>,
     ) -> Self {
         let deadlocked = dispatcher.flow_control.hubs().iter().flat_map(|(hub, it)| {
-            let accounts = it.places.waiting.deadlocked_accounts();
+            let accounts = it.instance_slots.waiting.deadlocked_accounts();
             accounts.map(|account| (*hub, account.clone()))
         });
         let mut stuck = Self {
             now,
-            waiting: patience.waiting,
+            waiting: thresholds.waiting,
             hanging: BTreeMap::new(),
             queued: Vec::new(),
             gated: Vec::new(),
@@ -83,7 +83,7 @@ impl StuckWork {
             deadlocked: deadlocked.collect(),
         };
         let long = dispatcher.leases.all().filter(|lease| {
-            now.at.since(lease.since) >= patience.hanging
+            now.at.since(lease.since) >= thresholds.hanging
                 && is_active(dispatcher, lease)
                 && !lease.is_kept()
         });
@@ -103,7 +103,8 @@ impl StuckWork {
             {
                 return None;
             }
-            let time = lacks_workers_for(hub, kind, &class).filter(|it| *it >= patience.waiting)?;
+            let time =
+                lacks_workers_for(hub, kind, &class).filter(|it| *it >= thresholds.waiting)?;
             Some(Unaccepted {
                 hub,
                 kind,
@@ -216,7 +217,8 @@ impl StuckWork {
             }
             Source::Deadlocked((hub, account), after) => {
                 let limited = dispatcher.flow_control.hubs().get(hub).into_iter();
-                let ids = limited.flat_map(|it| it.places.waiting.of(account, after.as_ref()));
+                let ids =
+                    limited.flat_map(|it| it.instance_slots.waiting.of(account, after.as_ref()));
                 let page =
                     Vec::from_iter(ids.take(limit).map(|id| InstanceKey::new(*hub, id.clone())));
                 *after = page.last().map(|key| key.id.clone());
@@ -316,8 +318,8 @@ fn deadlocked_since<'a>(
     key: &InstanceKey,
 ) -> Option<(Timestamp, &'a Arc<str>)> {
     let limited = dispatcher.flow_control.hubs().get(&key.hub)?;
-    let (found_at, class) = limited.places.waiting.deadlock_of(&key.id)?;
+    let (found_at, class) = limited.instance_slots.waiting.deadlock_of(&key.id)?;
     let turn = Item::Turn(key.clone());
-    let is_queued = matches!(dispatcher.tracker.place(&turn)?, ItemState::Queued { .. });
+    let is_queued = matches!(dispatcher.tracker.state(&turn)?, ItemState::Queued { .. });
     is_queued.then_some((dispatcher.tracker.since(&turn)?.max(found_at), &class.name))
 }

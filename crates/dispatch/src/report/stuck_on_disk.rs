@@ -108,7 +108,7 @@ impl StuckWork {
         let flag = |item: Item, class: Class, since| {
             let of = sources().find(|it| (it.kind, &it.class) == (item.kind(), &class))?;
             self.flag_since(of, since)
-                .filter(|_| dispatcher.tracker.place(&item).is_none())
+                .filter(|_| dispatcher.tracker.state(&item).is_none())
         };
         if sources().next().is_none() {
             return Ok(None);

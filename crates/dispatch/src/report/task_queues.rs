@@ -11,7 +11,7 @@ use super::on_disk::unread_work;
 use crate::Dispatcher;
 use crate::deadlocks::Deadlock;
 
-/// Maximum number of instances that are named as holding places.
+/// Maximum number of instances that are named as holding slots.
 const HOLDERS_MAX: usize = 3;
 
 /// Maximum number of deadlocks that are listed for a task hub.
@@ -36,7 +36,7 @@ pub struct TaskQueueStats {
     pub instances: u64,
     /// Some of those.
     pub holders: Vec<InstanceId>,
-    /// The deadlocks on its places, each with a sub-orchestration that waits in it.
+    /// The deadlocks on its slots, each with a sub-orchestration that waits in it.
     pub deadlocks: Vec<(Deadlock, InstanceId)>,
     /// Items that were handed out in each of the last seconds, on average.
     pub per_second: f64,
@@ -84,10 +84,10 @@ pub fn queue_figures(
     let mut all: BTreeMap<_, TaskQueueStats> = BTreeMap::new();
     let is_wanted = |hub: &HubId| only.is_none_or(|it| it == *hub);
     let mut add_waiting = |hub, queue: &QueueName, items: usize, since: Option<i64>| {
-        let figures: &mut TaskQueueStats = all.entry((hub, queue.clone())).or_default();
-        figures.waiting += items as u64;
+        let stats: &mut TaskQueueStats = all.entry((hub, queue.clone())).or_default();
+        stats.waiting += items as u64;
         let since = since.map(|seconds| Timestamp { seconds, nanos: 0 });
-        figures.oldest = figures.oldest.into_iter().chain(since).min();
+        stats.oldest = stats.oldest.into_iter().chain(since).min();
     };
     for (hub, gate) in dispatcher
         .flow_control
@@ -118,15 +118,20 @@ pub fn queue_figures(
         .filter(|(hub, _)| is_wanted(hub))
     {
         for (queue, totals) in &limited.totals {
-            let figures = all.entry((*hub, queue.clone())).or_default();
-            (figures.running, figures.instances) = (totals.running, totals.instances);
-            figures.per_second = totals.per_second(dispatcher.now);
+            let stats = all.entry((*hub, queue.clone())).or_default();
+            (stats.running, stats.instances) = (totals.running, totals.instances);
+            stats.per_second = totals.per_second(dispatcher.now);
             let holders = limited.gate.holders().of(queue, None).take(HOLDERS_MAX);
-            figures.holders = holders.map(|(_, id)| id).collect();
+            stats.holders = holders.map(|(_, id)| id).collect();
         }
-        for (deadlock, id) in limited.places.waiting.deadlocks().take(DEADLOCKS_MAX) {
-            let figures = all.entry((*hub, deadlock.scope.queue.clone())).or_default();
-            figures.deadlocks.push((deadlock.clone(), id.clone()));
+        for (deadlock, id) in limited
+            .instance_slots
+            .waiting
+            .deadlocks()
+            .take(DEADLOCKS_MAX)
+        {
+            let stats = all.entry((*hub, deadlock.scope.queue.clone())).or_default();
+            stats.deadlocks.push((deadlock.clone(), id.clone()));
         }
     }
     all

@@ -143,7 +143,7 @@ pub struct StreamView {
     pub draining: bool,
     /// Whether its worker has an expired credential, and is not about to disconnect.
     pub expired: bool,
-    /// Whether its worker does not answer pings.
+    /// Whether its worker does not respond to pings.
     pub unresponsive: bool,
     /// For how long its client is known not to have read it, while work has waited.
     pub unread_for: Option<Duration>,
@@ -480,7 +480,7 @@ impl WorkerStreams {
         !streams.is_empty()
     }
 
-    /// Sets whether the worker on a connection answers pings. While it does not, its streams get no new items.
+    /// Sets whether the worker on a connection responds to pings. While it does not, its streams get no new items.
     pub fn set_responsive(&self, connection: u64, responsive: bool) {
         self.each(|state| state.connection.get() == Some(&connection), |state| {
             state.unresponsive.store(!responsive, Ordering::Relaxed);

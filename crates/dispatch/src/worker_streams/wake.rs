@@ -44,7 +44,7 @@ impl Reminder {
     }
 }
 
-/// The place in a list at which the next search begins.
+/// The index in a list at which the next search begins.
 #[derive(Default)]
 pub(super) struct Rotation(AtomicUsize);
 

@@ -1,4 +1,4 @@
-//! The instances that hold a place in one partition, stored compactly because millions of them may sleep.
+//! The instances that hold a slot in one partition, stored compactly because millions of them may sleep.
 //!
 //! ```text
 //!   by account   task queue │ hash of tenant │ tenant │ separator │ instance ID
@@ -56,7 +56,7 @@ impl Holders {
         })
     }
 
-    /// Returns the account in which an instance holds a place.
+    /// Returns the account in which an instance holds a slot.
     #[must_use]
     pub fn account_of(&self, id: &InstanceId) -> Option<Account> {
         let holds = |tenant: &Row<'_>| {
@@ -97,7 +97,7 @@ impl Holders {
         })
     }
 
-    /// Adds an instance that holds no place yet.
+    /// Adds an instance that holds no slot yet.
     pub(super) fn insert(&mut self, id: &InstanceId, account: &Account) {
         if !self.queues.contains(&account.queue) {
             self.queues.push(account.queue.clone());
@@ -110,7 +110,7 @@ impl Holders {
         self.count += 1;
     }
 
-    /// Removes an instance that holds a place in this account.
+    /// Removes an instance that holds a slot in this account.
     pub(super) fn remove(&mut self, id: &InstanceId, account: &Account) {
         let locator = self.locator(&account.queue, Some(&account.tenant));
         let locator = locator.expect("it has a holder");

@@ -17,7 +17,7 @@ const PASSED_MAX: usize = 16;
 /// permits while its items wait.
 const WANTED_MAX: usize = WINDOW_MAX as usize;
 
-/// The place of an item in its lane: its tenant, its rank there, and its ticket.
+/// The position of an item in its lane: its tenant, its rank there, and its ticket.
 pub(super) type Position = (Tenant, i64, u64);
 
 /// An item with a permit.

@@ -82,8 +82,8 @@ impl Ledger {
         &self.holders
     }
 
-    /// Sets the account in which an instance holds a place, and returns the previous one.
-    pub(super) fn set_place(&mut self, id: &InstanceId, new: Option<&Account>) -> Option<Account> {
+    /// Sets the account in which an instance holds a slot, and returns the previous one.
+    pub(super) fn set_slot(&mut self, id: &InstanceId, new: Option<&Account>) -> Option<Account> {
         let old = self.holders.account_of(id);
         if old.as_ref() == new {
             return old;
@@ -103,7 +103,7 @@ impl Ledger {
         old
     }
 
-    /// Forgets all holders. The session must have ended, so that no permit holds a place.
+    /// Forgets all holders. The session must have ended, so that no permit holds a slot.
     pub(super) fn clear_instance_slots(&mut self) {
         self.holders = Holders::default();
         for account in Vec::from_iter(self.entries.keys().cloned()) {

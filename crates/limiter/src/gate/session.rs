@@ -87,7 +87,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .any(|it| !it.is_paused && !it.waiting().is_empty())
     }
 
-    /// Returns the next report; `None` if the session has ended. The last one must have been answered.
+    /// Returns the next report; `None` if the session has ended. The last one must have received its response.
     pub fn report(&mut self, id: SessionId) -> Option<Report> {
         let session = self.session.as_mut().filter(|it| it.id == id)?;
         let (mut demands, mut budget) = (Vec::new(), Report::WANTS_MAX);
@@ -116,7 +116,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
         })
     }
 
-    /// Gives the permits of an answer to their items. Ignores an answer of an earlier session.
+    /// Gives the permits of a response to their items. Ignores a response of an earlier session.
     pub fn receive(&mut self, id: SessionId, grants: Vec<Grant>, is_contended: bool, now: Instant) {
         let Some(session) = self.session.as_mut().filter(|it| it.id == id) else {
             return;

@@ -1,9 +1,9 @@
 //! Shares a limit between urgent work whose workers are busy, and less urgent work whose workers are idle.
 //!
-//! A slot is free only for a moment, so a permit has to be there before it, or the worker takes other work and the place is gone. But
+//! A worker's slot is free only for a moment, so a permit has to be there first, or the worker fills the slot with other work. But
 //! permits that wait for busy workers keep the idle ones waiting. So the two take turns:
 //!
-//! | a place or token | goes to |
+//! | a slot or token of the limit | goes to |
 //! |---|---|
 //! | that has become free | a busy pool with more urgent work, unless a permit waits there already |
 //! | whose permit has expired | a pool that has let none expire, even if its work is less urgent |

@@ -1,7 +1,7 @@
 //! Decides when the starts of tenants with an instance limit wait for the reports of other partitions.
 //!
 //! Partitions open their sessions one after the other when a pause ends, and after a split. The first one would otherwise get a tenant's
-//! place before the limiter has heard of that tenant's older starts.
+//! slot before the limiter has heard of that tenant's older starts.
 
 use std::time::{Duration, Instant};
 

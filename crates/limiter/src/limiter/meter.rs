@@ -73,14 +73,14 @@ impl Meter {
     /// Returns the limit that allows no further permit.
     pub(super) fn reached(&self, limits: Limits, need: Need) -> Option<Limit> {
         match need {
-            Need::Start if self.places(limits, need) == 0 => Some(Limit::Instances),
-            Need::Run if self.places(limits, need) == 0 => Some(Limit::Concurrency),
+            Need::Start if self.free_slots(limits, need) == 0 => Some(Limit::Instances),
+            Need::Run if self.free_slots(limits, need) == 0 => Some(Limit::Concurrency),
             _ => (limits.rate.is_some() && self.tokens < ONE_TOKEN).then_some(Limit::Rate),
         }
     }
 
     /// Returns how many further items the limit for instances or concurrency allows.
-    pub(super) fn places(&self, limits: Limits, need: Need) -> u32 {
+    pub(super) fn free_slots(&self, limits: Limits, need: Need) -> u32 {
         let left = |limit: Option<u32>, used| limit.map_or(u32::MAX, |it| it.saturating_sub(used));
         match need {
             Need::Start => left(limits.instances, self.usage.instances),
@@ -97,7 +97,7 @@ impl Meter {
         let by_rate = limits
             .rate
             .map_or(u32::MAX, |rate| (self.tokens + rate.per_second()) as u32);
-        by_rate.max(1).min(self.places(limits, need))
+        by_rate.max(1).min(self.free_slots(limits, need))
     }
 
     /// Returns the number of whole tokens; `None` without a rate.

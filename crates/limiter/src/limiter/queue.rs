@@ -117,7 +117,7 @@ impl QueueState {
     }
 
     /// Records that a session has fetched a permit for a new instance.
-    pub(super) fn note_fetched_place(&mut self, tenant: &str, session: SessionNumber) {
+    pub(super) fn note_fetched_slot(&mut self, tenant: &str, session: SessionNumber) {
         let counts = &mut self.tenants.slot_counts;
         counts.set(tenant, session, counts.get(tenant, session) + 1);
     }
@@ -405,7 +405,7 @@ impl QueueState {
     fn choose(&mut self, now: Instant) -> Option<(LaneId, u64, Tenant)> {
         let definition = &self.queue.definition;
         self.reached = None;
-        // Otherwise less urgent starts would take the places of those that wait for a lookup.
+        // Otherwise less urgent starts would take the slots of those that wait for a lookup.
         let pending = self.lookups.by_priority(&self.lanes);
         let room = self.total.room(definition.limits, Need::Start);
         let is_reserved =
@@ -463,8 +463,9 @@ impl QueueState {
     }
 
     /// Returns how many further items a tenant's own limit for this need allows.
-    pub(super) fn places_of(&self, tenant: &str, need: Need) -> u32 {
-        self.tenants.places(&self.queue.definition, tenant, need)
+    pub(super) fn free_slots_of(&self, tenant: &str, need: Need) -> u32 {
+        self.tenants
+            .free_slots(&self.queue.definition, tenant, need)
     }
 
     /// Returns how many further items all of a tenant's own limits allow, including its rate.

@@ -76,7 +76,7 @@ struct Start<'a> {
 }
 
 impl<'a> Start<'a> {
-    /// Leaves out starts that workers keep giving back, because those have lost their place in the order.
+    /// Leaves out starts that workers keep giving back, because those have lost their position in the order.
     fn first_in(lane: &'a Lane, tenant: &str) -> Option<Self> {
         let is_given_back = matches!(
             lane.leftovers,

@@ -22,7 +22,7 @@ const STRIDE: u64 = 720_720;
 pub(super) const ROUNDS: usize = Priority::ALL.len() * Need::ALL.len();
 
 /// The work that competes for the same permits: it has one priority, and one need if that has a limit of its own. A permit costs a
-/// turn only in its round. Otherwise a tenant with a steady flow of turns would never be next for a place of the concurrency.
+/// turn only in its round. Otherwise a tenant with a steady flow of turns would never be next for a concurrency slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Round(pub(super) usize);
 
@@ -39,7 +39,7 @@ impl Round {
 
 #[derive(Debug)]
 pub(super) struct Tenants {
-    /// The tenants that were active recently. All others have only their `place_counts`.
+    /// The tenants that were active recently. All others have only their `slot_counts`.
     states: BTreeMap<Tenant, State>,
     /// The instances that the partitions know about. A meter also counts the permits that they have not fetched yet.
     pub(super) slot_counts: SlotCounts,
@@ -199,7 +199,7 @@ impl Tenants {
         state.last_turns.get_or_insert_default()[round.0] = clock;
     }
 
-    /// Replaces a part of a tenant's usage. The caller updates the `place_counts` afterward.
+    /// Replaces a part of a tenant's usage. The caller updates the `slot_counts` afterward.
     pub(super) fn replace(
         &mut self,
         definition: &Definition,
@@ -266,12 +266,14 @@ impl Tenants {
             .reached(definition.limits_of(tenant), need)
     }
 
-    /// See [`Meter::places`].
-    pub(super) fn places(&self, definition: &Definition, tenant: &str, need: Need) -> u32 {
+    /// See [`Meter::free_slots`].
+    pub(super) fn free_slots(&self, definition: &Definition, tenant: &str, need: Need) -> u32 {
         let limits = definition.limits_of(tenant);
         match self.states.get(tenant) {
-            Some(state) => state.meter.places(limits, need),
-            None => Meter::new(self.origin, self.slot_counts.total(tenant)).places(limits, need),
+            Some(state) => state.meter.free_slots(limits, need),
+            None => {
+                Meter::new(self.origin, self.slot_counts.total(tenant)).free_slots(limits, need)
+            }
         }
     }
 

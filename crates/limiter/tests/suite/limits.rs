@@ -39,7 +39,7 @@ struct Work {
     priority: Priority,
     class: u8,
     flow: Option<u64>,
-    place: Place,
+    position: Place,
     /// The tokens that it could use; once it is handed out, those that it has used.
     tokens: u32,
     is_given_back: bool,
@@ -52,7 +52,7 @@ const RUN: Work = Work {
     priority: Priority::DEFAULT,
     class: 0,
     flow: None,
-    place: Place::InTurn,
+    position: Place::InTurn,
     tokens: 1,
     is_given_back: false,
 };
@@ -153,7 +153,7 @@ impl Cluster {
             gate.hold(
                 key,
                 work.tenant.into(),
-                work.place,
+                work.position,
                 Item {
                     flow,
                     ticket,
@@ -388,12 +388,12 @@ fn tenants_take_turns_under_a_slow_rate() {
 fn instances_begin_oldest_first_across_partitions() {
     let mut cluster = Cluster::new(limit(Need::Start, 1), NO_LIMITS);
     for since in (0..40).map(|it| it * 17 % 40) {
-        let place = Place::Since(since);
+        let position = Place::Since(since);
         let start = RUN.needing(Need::Start).at(since as usize / 7 % PARTITIONS);
-        cluster.add(1, Work { place, ..start });
+        cluster.add(1, Work { position, ..start });
     }
     cluster.end(40);
-    let order = Vec::from_iter(cluster.handed_out.iter().map(|it| it.place));
+    let order = Vec::from_iter(cluster.handed_out.iter().map(|it| it.position));
     assert_eq!(order, Vec::from_iter((0..40).map(Place::Since)));
 }
 
@@ -406,12 +406,12 @@ fn a_fan_out_of_two_activities_takes_turns_with_other_instances() {
     }
     cluster.add(1, RUN);
     cluster.end(21);
-    let place = cluster.handed_out.iter().position(|it| it.flow.is_none());
-    assert!(matches!(place, Some(1..=2)), "{place:?}");
+    let position = cluster.handed_out.iter().position(|it| it.flow.is_none());
+    assert!(matches!(position, Some(1..=2)), "{position:?}");
 }
 
 #[test]
-fn an_item_keeps_its_place_when_its_permit_expires() {
+fn an_item_keeps_its_position_when_its_permit_expires() {
     let mut cluster = concurrency(1);
     let flow = Some(1_000);
     cluster.add(20, Work { flow, ..RUN });

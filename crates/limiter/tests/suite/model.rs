@@ -52,8 +52,8 @@ enum Bug {
     ForgetsSplitPartition,
     /// 6: the permits that were unused are given to the gate again after it has opened a session.
     KeepsUnusedPermits,
-    /// 6: each answer counts for the present session.
-    TakesEarlierAnswers,
+    /// 6: each response counts for the present session.
+    TakesEarlierResponses,
     /// The limiter has three times one of the limits. This tests the counters.
     Loosens(Need, Scope),
 }
@@ -67,7 +67,7 @@ const BROKEN_RULES: [Bug; 9] = [
     Bug::ForgetsDeposedLeader,
     Bug::ForgetsSplitPartition,
     Bug::KeepsUnusedPermits,
-    Bug::TakesEarlierAnswers,
+    Bug::TakesEarlierResponses,
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ enum Phase {
     Closed,
     /// It has passed its barrier, and opens a session when the phase ends.
     Confirmed,
-    /// It waits for the answer to the report with this sequence number.
+    /// It waits for the response to the report with this sequence number.
     Calling(u64),
     Open,
 }
@@ -143,7 +143,7 @@ struct Leader {
     held: Vec<(usize, u64)>,
     /// Its workers have no free slot until then.
     busy_until: u64,
-    /// The permits of the last answer, while none of them is used.
+    /// The permits of the last response, while none of them is used.
     unused: Vec<Grant>,
 }
 
@@ -224,7 +224,7 @@ fn workload(random: &mut Random) -> Vec<Work> {
 
 impl Leader {
     fn hold(&mut self, index: usize, work: &Work) {
-        let place = match work.need {
+        let position = match work.need {
             Need::Start => Place::Since(work.arrives as i64),
             Need::Turn | Need::Run => Place::InTurn,
         };
@@ -233,8 +233,12 @@ impl Leader {
             ticket: index as u64,
             tokens: 1,
         };
-        self.gate
-            .hold(work.lane.clone(), work.account.tenant.clone(), place, item);
+        self.gate.hold(
+            work.lane.clone(),
+            work.account.tenant.clone(),
+            position,
+            item,
+        );
     }
 
     fn enter(&mut self, phase: Phase, ends: u64) {
@@ -444,15 +448,15 @@ impl World {
             Message::Report(host, report) | Message::Confirmed(host, report) => {
                 if self.hosts[host].stops.is_none_or(|at| at > self.now) {
                     let (id, sequence) = (report.session, report.sequence);
-                    let answer = self.answer(host, report);
-                    self.send(Message::ReportResponse(id, sequence, answer));
+                    let response = self.respond(host, report);
+                    self.send(Message::ReportResponse(id, sequence, response));
                 }
             }
-            Message::ReportResponse(id, sequence, answer) => self.receive(id, sequence, answer),
+            Message::ReportResponse(id, sequence, response) => self.receive(id, sequence, response),
         }
     }
 
-    fn answer(&mut self, host: usize, mut report: Report) -> ReportResponse {
+    fn respond(&mut self, host: usize, mut report: Report) -> ReportResponse {
         let now = self.instant();
         let host = &mut self.hosts[host];
         if self.bug == Some(Bug::AcceptsOlderSession) {
@@ -469,21 +473,21 @@ impl World {
             (report.session, report.sequence) = *present;
         }
         let (id, next) = (report.session, report.sequence + 1);
-        let answer = host.limiter.report(report, now);
-        if matches!(answer, ReportResponse::Permits { .. }) {
+        let response = host.limiter.report(report, now);
+        if matches!(response, ReportResponse::Permits { .. }) {
             host.sessions.insert(id.range, (id, next));
         }
-        answer
+        response
     }
 
-    fn receive(&mut self, id: SessionId, sequence: u64, answer: ReportResponse) {
+    fn receive(&mut self, id: SessionId, sequence: u64, response: ReportResponse) {
         let (now, instant) = (self.now, self.instant());
         let is_sender = |it: &&mut Leader| (it.id.range, it.id.term) == (id.range, id.term);
         let Some(leader) = self.leaders.iter_mut().find(is_sender) else {
             return;
         };
         let is_awaited = (leader.id, leader.phase) == (id, Phase::Calling(sequence));
-        match answer {
+        match response {
             ReportResponse::Permits {
                 grants,
                 is_contended,
@@ -495,7 +499,7 @@ impl World {
             }
             // The gate has to ignore it.
             ReportResponse::Permits { grants, .. } if leader.id != id => {
-                let is_rewritten = self.bug == Some(Bug::TakesEarlierAnswers);
+                let is_rewritten = self.bug == Some(Bug::TakesEarlierResponses);
                 let id = if is_rewritten { leader.id } else { id };
                 leader.gate.receive(id, grants, true, instant);
             }

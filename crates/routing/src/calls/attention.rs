@@ -20,7 +20,7 @@ use crate::router::Router;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Router {
-    /// Counts the instances that need attention, of one task hub or of all. The result is partial if a partition does not answer.
+    /// Counts the instances that need attention, of one task hub or of all. The result is partial if a partition does not respond.
     pub async fn attention(&self, hub: Option<HubId>) -> Summary {
         let asked = self.all().into_iter().map(|client| async move {
             let summary = client.try_briefly(Summarize(hub)).await;
@@ -35,12 +35,12 @@ impl Router {
             .fold(Summary::default(), Summary::and)
     }
 
-    /// Returns the flags of those instances that need attention, as far as their partitions answer.
+    /// Returns the flags of those instances that need attention, as far as their partitions respond.
     pub async fn flags(&self, keys: &[InstanceKey]) -> BTreeMap<InstanceKey, Flag> {
         self.ask_about(keys, |keys| ReadFlags { keys }).await
     }
 
-    /// Asks each partition about those of some instances that it has, and leaves out partitions that do not answer in time.
+    /// Asks each partition about those of some instances that it has, and leaves out partitions that do not respond in time.
     pub(super) async fn ask_about<T, C: Call<Reply = Vec<(InstanceKey, T)>>>(
         &self,
         keys: &[InstanceKey],

@@ -1,4 +1,4 @@
-//! Asks leaders for the holders of the limits of a task queue, and lends places.
+//! Asks leaders for the holders of the limits of a task queue, and lends slots.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use crate::router::Router;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Router {
-    /// Returns up to `limit` holders of the limit for which work with a need waits. Returns `None` if a partition does not answer.
+    /// Returns up to `limit` holders of the limit for which work with a need waits. Returns `None` if a partition does not respond.
     pub async fn holders(
         &self,
         (hub, scope, need): (HubId, &Scope, Need),
@@ -36,7 +36,7 @@ impl Router {
         self.ask_for_holders(call, limit).await
     }
 
-    /// Returns the oldest `limit` work items that a stream has. Returns `None` if a partition does not answer.
+    /// Returns the oldest `limit` work items that a stream has. Returns `None` if a partition does not respond.
     pub async fn leased_to(&self, stream: StreamAddress, limit: usize) -> Option<Holders> {
         self.ask_for_holders(ListLeased { stream, limit }, limit)
             .await
@@ -56,7 +56,7 @@ impl Router {
         parts.into_iter().reduce(|all, part| all.and(part, limit))
     }
 
-    /// As [`longhaul_partition::Partition::lend_place`].
+    /// As [`longhaul_partition::Partition::lend_slot`].
     pub(crate) async fn lend_slot(&self, key: InstanceKey) -> Result<(), ReadError> {
         Ok(self.client(&key).call(LendSlot(key)).await?)
     }

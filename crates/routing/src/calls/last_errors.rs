@@ -14,7 +14,7 @@ use crate::errors::Failure;
 use crate::router::Router;
 
 impl Router {
-    /// Returns the most recent error of each instance that is retrying a step, as far as their partitions answer.
+    /// Returns the most recent error of each instance that is retrying a step, as far as their partitions respond.
     pub async fn last_errors(&self, keys: &[InstanceKey]) -> BTreeMap<InstanceKey, LastError> {
         self.ask_about(keys, ReadLastErrors).await
     }

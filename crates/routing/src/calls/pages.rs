@@ -2,16 +2,16 @@
 
 use longhaul_types::limits::SEARCH_BYTES_MAX;
 
-/// Returns the page that the whole partition would have returned. `place` gives the order of the items, and `bytes` the size
+/// Returns the page that the whole partition would have returned. `sort_key` gives the order of the items, and `bytes` the size
 /// by which a page ends early.
 pub(super) fn join<T, P: Ord>(
     halves: [Vec<T>; 2],
     limit: usize,
-    place: impl Fn(&T) -> P,
+    sort_key: impl Fn(&T) -> P,
     bytes: impl Fn(&T) -> usize,
 ) -> Vec<T> {
     let mut all = Vec::from_iter(halves.into_iter().flatten());
-    all.sort_by_cached_key(place);
+    all.sort_by_cached_key(sort_key);
     // The joined page is full no later than either half, so it has nothing beyond the end of a half that has more.
     let mut total = 0;
     let fits = |item: &T| {

@@ -110,12 +110,12 @@ impl Call for ReportUsage {
         limiter::report(message).map(|(hub, report)| Self(hub, report))
     }
 
-    fn encode_reply(answer: ReportResponse) -> Response {
-        limiter::answer_to_wire(answer)
+    fn encode_reply(response: ReportResponse) -> Response {
+        limiter::report_response_to_wire(response)
     }
 
     fn decode_reply(response: Response) -> Result<ReportResponse, Malformed> {
-        limiter::answer(response)
+        limiter::report_response(response)
     }
 }
 
@@ -216,7 +216,7 @@ impl Call for ListTenants {
     }
 
     fn encode_reply(tenants: Self::Reply) -> Response {
-        let figures = |TenantStats {
+        let convert = |TenantStats {
                            waiting,
                            running,
                            instances,
@@ -227,13 +227,13 @@ impl Call for ListTenants {
         };
         let tenants: BTreeMap<_, _> = tenants
             .into_iter()
-            .map(|(name, it)| (name.to_string(), figures(it)))
+            .map(|(name, it)| (name.to_string(), convert(it)))
             .collect();
         Response::Tenants(wire::Tenants { tenants })
     }
 
     fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
-        let figures = |wire::tenants::Stats {
+        let convert = |wire::tenants::Stats {
                            waiting,
                            running,
                            instances,
@@ -244,7 +244,7 @@ impl Call for ListTenants {
         };
         let tenants = variant!(Tenants, response)?.tenants.into_iter();
         Ok(tenants
-            .map(|(name, it)| (name.into(), figures(it)))
+            .map(|(name, it)| (name.into(), convert(it)))
             .collect())
     }
 }

@@ -90,11 +90,11 @@ impl RpcHandler for RequestHandler {
     fn handle(&self, caller: RpcCaller, mut request: Bytes) -> BoxFuture<'static, Bytes> {
         assert_eq!(request.get_u8(), KIND);
         self.asked.fetch_add(1, Ordering::Relaxed);
-        let (answer, mut held) = (self.claims.handle(caller, request), self.held.subscribe());
+        let (response, mut held) = (self.claims.handle(caller, request), self.held.subscribe());
         async move {
-            let answer = answer.await;
+            let response = response.await;
             held.wait_for(|held| !*held).await.expect("kept");
-            answer
+            response
         }
         .boxed()
     }
@@ -124,10 +124,10 @@ impl World {
         world
     }
 
-    /// Runs a test that holds a turn twice: with the default patience, and with leaders that never offer it again.
+    /// Runs a test that holds a turn twice: with the default timeout, and with leaders that never offer it again.
     async fn with_held_turns(test: impl AsyncFn(Self)) {
-        for patience in [Config::default().turn_patience, Duration::ZERO] {
-            let world = Self::apart_with(&[ONE, TWO], patience).await;
+        for turn_timeout in [Config::default().turn_patience, Duration::ZERO] {
+            let world = Self::apart_with(&[ONE, TWO], turn_timeout).await;
             world.meet().await;
             test(world).await;
         }
@@ -277,7 +277,7 @@ impl Node {
     }
 
     /// Completes a turn by scheduling an activity.
-    async fn answer_turn(&self, claimed: &Claimed) {
+    async fn respond_to_turn(&self, claimed: &Claimed) {
         let action = Action::ScheduleTask {
             name: "X".to_owned(),
             version: None,
@@ -285,17 +285,17 @@ impl Node {
             tags: Default::default(),
             trace: None,
         };
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: vec![Decided { id: 1, action }],
             ..TurnResponse::default()
         };
-        self.complete_turn(claimed, answer).await;
+        self.complete_turn(claimed, response).await;
     }
 
-    async fn complete_turn(&self, claimed: &Claimed, answer: TurnResponse) {
+    async fn complete_turn(&self, claimed: &Claimed, response: TurnResponse) {
         let partition = self.partition();
         let lease = partition.turn_lease(self.lease(claimed));
-        let completed = partition.complete_turn(lease.expect("leased"), answer);
+        let completed = partition.complete_turn(lease.expect("leased"), response);
         completed.await.expect("committed");
     }
 }
@@ -344,7 +344,7 @@ async fn work_reaches_a_stream_of_another_node_and_ends_there() {
     assert_eq!(turn.key(), &key("a"));
     assert_eq!(world.node(ONE).out(), 1);
 
-    leader.answer_turn(&turn).await;
+    leader.respond_to_turn(&turn).await;
     let activity = next(&mut stream).await;
     assert_eq!(text(&activity), "activity of a");
     until(|| world.node(ONE).out() == 1).await;
@@ -441,7 +441,7 @@ async fn filters_and_kinds_are_respected() {
     let mut turns = node.stream_of([4; 3], Some(only(&["A"], &[])));
     let turn = next(&mut turns).await;
     drop(no_room);
-    world.node(TWO).answer_turn(&turn).await;
+    world.node(TWO).respond_to_turn(&turn).await;
     assert_eq!(text(&next(&mut activities).await), "activity of a");
     nothing(&mut others).await;
     nothing(&mut turns).await;
@@ -521,7 +521,7 @@ async fn only_the_leases_of_a_stream_end_with_it() {
         let mut local = world.node(TWO).stream(2);
         assert_eq!(next(&mut local).await.key(), of_first.key());
         world.nothing_yet(&mut local).await;
-        world.node(TWO).answer_turn(&of_second).await;
+        world.node(TWO).respond_to_turn(&of_second).await;
     })
     .await;
 }
@@ -543,7 +543,7 @@ async fn a_slot_that_is_free_again_is_filled() {
                 .await
                 .is_err()
         );
-        world.node(TWO).answer_turn(&turn).await;
+        world.node(TWO).respond_to_turn(&turn).await;
     }
     assert_eq!(seen.len(), 3);
 }
@@ -575,7 +575,7 @@ async fn an_item_that_cannot_be_encoded_is_offered_again_and_does_not_block_othe
 async fn a_stream_that_has_given_an_item_back_gets_work_whose_notice_overtakes_a_response() {
     let world = World::start(&[ONE, TWO]).await;
     let leader = world.node(TWO);
-    leader.create("refused").await;
+    leader.create("rejected").await;
     let mut stream = world.node(ONE).stream(2);
     let lease = leader.lease(&next(&mut stream).await);
     let moment = Duration::from_millis(100);
@@ -587,7 +587,7 @@ async fn a_stream_that_has_given_an_item_back_gets_work_whose_notice_overtakes_a
     assert!(timeout(moment, stream.next()).await.is_err());
     leader.handler.held.send_replace(false);
     assert_eq!(next(&mut stream).await.key(), &key("sound"));
-    assert_eq!(next(&mut stream).await.key(), &key("refused"));
+    assert_eq!(next(&mut stream).await.key(), &key("rejected"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -599,7 +599,7 @@ async fn a_draining_stream_stays_open_until_its_remote_leases_have_ended() {
     world.node(ONE).partitions.worker_streams().drain();
     world.node(TWO).create("b").await;
     nothing(&mut stream).await;
-    world.node(TWO).answer_turn(&turn).await;
+    world.node(TWO).respond_to_turn(&turn).await;
     let end = timeout(Duration::from_secs(60), stream.next()).await;
     assert!(matches!(end, Ok(None)), "{end:?}");
 }
@@ -612,7 +612,7 @@ async fn no_instance_waits_for_a_draining_worker_of_another_node() {
         sdk.came_on(1);
         leader.create("a").await;
         let first = next(&mut sdk).await;
-        leader.answer_turn(&first).await;
+        leader.respond_to_turn(&first).await;
         leader.create("b").await;
         let kept = next(&mut sdk).await;
         // This turn is for the SDK's worker, which has no free slot.
@@ -635,7 +635,7 @@ async fn no_instance_waits_for_a_draining_worker_of_another_node() {
         );
         assert!(worker_streams.drain_worker(HUB, &worker));
         assert_eq!(next(&mut framework).await.key(), &key("a"));
-        leader.answer_turn(&kept).await;
+        leader.respond_to_turn(&kept).await;
     })
     .await;
 }

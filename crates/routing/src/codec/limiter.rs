@@ -157,8 +157,8 @@ pub(crate) fn report(message: wire::Report) -> Result<(HubId, Report), Malformed
     Ok((hub, report))
 }
 
-pub(crate) fn answer_to_wire(answer: ReportResponse) -> Response {
-    match answer {
+pub(crate) fn report_response_to_wire(response: ReportResponse) -> Response {
+    match response {
         ReportResponse::Permits {
             grants,
             is_contended,
@@ -187,7 +187,7 @@ pub(crate) fn answer_to_wire(answer: ReportResponse) -> Response {
     }
 }
 
-pub(crate) fn answer(response: Response) -> Result<ReportResponse, Malformed> {
+pub(crate) fn report_response(response: Response) -> Result<ReportResponse, Malformed> {
     match response {
         Response::Permits(wire::Permits {
             grants,
@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reports_and_answers_survive_the_way_to_another_node() {
+    fn reports_and_responses_survive_the_way_to_another_node() {
         let account = Account {
             queue: "payments".into(),
             tenant: "acme".into(),
@@ -321,7 +321,10 @@ mod tests {
             },
             ReportResponse::Reopen { limiter: 0 },
         ] {
-            assert_eq!(answer(answer_to_wire(sent.clone())), Ok(sent));
+            assert_eq!(
+                report_response(report_response_to_wire(sent.clone())),
+                Ok(sent)
+            );
         }
     }
 }

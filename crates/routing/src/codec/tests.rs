@@ -502,7 +502,7 @@ fn missing_and_invalid_fields_are_rejected() {
         decode_request(request.encode_to_vec().into()).map(drop)
     };
     assert_eq!(decoded(None), Err(Malformed::Missing("operation")));
-    let answer = wire::request::WorkerAnswer {
+    let completion = wire::request::WorkerAnswer {
         worker: String::new(),
         hub: 1,
         kind: 0,
@@ -510,7 +510,7 @@ fn missing_and_invalid_fields_are_rejected() {
         is_repeated: false,
     };
     assert_eq!(
-        decoded(Some(wire::request::Operation::Answer(answer))),
+        decoded(Some(wire::request::Operation::Answer(completion))),
         Err(Malformed::Value("kind of completion"))
     );
     let request = wire::Request {

@@ -71,14 +71,14 @@ impl<'a> Family<'a> {
             early: None,
         };
         *turn += 1;
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions
                 .into_iter()
                 .map(|(id, action)| Decided { id, action })
                 .collect(),
             ..TurnResponse::default()
         };
-        let turn = decide(&context, answer, at, &mut || {
+        let turn = decide(&context, response, at, &mut || {
             ExecutionId::new("of the child")
         });
         done(&client, Command::CompleteTurn(Box::new(turn))).await;
@@ -233,7 +233,7 @@ async fn a_child_is_not_reopened_if_its_parent_has_its_result() {
     let command = family
         .command(PARENT, reopen())
         .await
-        .expect("only the partition refuses it");
+        .expect("only the partition rejects it");
     assert_eq!(
         client.propose(command).await.ok(),
         Some(Reply::NotRewound(Obstacle::NeedsStep))

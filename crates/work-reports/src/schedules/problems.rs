@@ -121,7 +121,7 @@ impl Check<'_> {
             _ if !self.is_active() => Vec::new(),
             State::Cron(it) => vec![
                 self.ahead(it),
-                self.late(mailbox).or_else(|| self.unanswered(it)),
+                self.late(mailbox).or_else(|| self.slow_overlap_check(it)),
                 pending,
                 self.dropped(it),
                 self.behind(it, runs.sample.as_ref()),
@@ -144,7 +144,7 @@ impl Check<'_> {
         self.schedule.status() == Some(ScheduleStatus::Active)
     }
 
-    /// Returns how late the next run is, if that exceeds the patience.
+    /// Returns how late the next run is, if that exceeds the threshold.
     fn delay(&self) -> Option<Duration> {
         let due = match &self.schedule.state {
             State::Cron(it) => it.next_run_at?.into(),
@@ -223,7 +223,7 @@ impl Check<'_> {
     }
 
     /// Reports a due time whose overlap check takes too long.
-    fn unanswered(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
+    fn slow_overlap_check(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
         let delay = self.now.since(cron.pending?.into());
         let has_waited = self.now.since(self.schedule.changed_at) > self.patience;
         has_waited.then(|| self.overdue(delay))

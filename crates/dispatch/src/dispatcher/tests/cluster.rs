@@ -261,7 +261,7 @@ struct Cluster {
 /// A worker at the first node.
 struct Worker {
     stream: WorkerStream,
-    /// Its items, and when it answers them.
+    /// Its items, and when it completes them.
     running: Vec<(Instant, Claimed)>,
 }
 
@@ -388,14 +388,14 @@ impl Cluster {
         }
     }
 
-    /// Lets a tick pass, in which a worker takes items, and answers those that are due. It answers a turn in the next tick.
+    /// Lets a tick pass, in which a worker takes items, and completes those that are due. It completes a turn in the next tick.
     async fn work(&mut self, worker: &mut Worker) {
         self.tick().await;
         for (_, claimed) in worker
             .running
             .extract_if(.., |(due, _)| *due <= Instant::now())
         {
-            self.answer(&claimed);
+            self.respond(&claimed);
         }
         while let Some(Some(claimed)) = worker.stream.next().now_or_never() {
             let mut time = Duration::ZERO;
@@ -420,7 +420,7 @@ impl Cluster {
         }
     }
 
-    fn answer(&mut self, claimed: &Claimed) {
+    fn respond(&mut self, claimed: &Claimed) {
         let (id, lease) = (
             instance_of(claimed),
             Tokens::named_lease(claimed.token()).expect("ours"),
@@ -445,7 +445,7 @@ impl Cluster {
             self.ended.push((id, self.begun.len()));
             vec![complete()]
         };
-        leader.with(|it| it.answer(lease, actions));
+        leader.with(|it| it.respond(lease, actions));
     }
 
     /// Runs the turns that are ready, and no activities.

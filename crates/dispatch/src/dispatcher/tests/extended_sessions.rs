@@ -133,7 +133,7 @@ fn a_kept_lease_does_not_count_as_leased_until_there_is_work() {
     let mut it = Fixture::new();
     let client = it.client(5);
     it.create("a", "A");
-    let place = |it: &Fixture| {
+    let location = |it: &Fixture| {
         let status = it.turn_standing(&Fixture::key("a"));
         let rows = report::backlog(&it.dispatcher, Some(HUB));
         let out: u64 = rows.iter().map(|row| row.out).sum();
@@ -144,15 +144,15 @@ fn a_kept_lease_does_not_count_as_leased_until_there_is_work() {
         stream: client.state.id,
     };
     let at_client = (Some(ItemLocation::Leased(Some(holder))), 1);
-    assert_eq!(place(&it), (Some(ItemLocation::Queued), 0));
+    assert_eq!(location(&it), (Some(ItemLocation::Queued), 0));
     let (lease, _) = it.claim_turns(&client).remove(0);
-    assert_eq!(place(&it), at_client);
+    assert_eq!(location(&it), at_client);
     let call = it.compute(lease, 0, true);
     assert!(matches!(it.next_batch(lease, call), Continued::Wait(_)));
-    assert_eq!(place(&it), (None, 0));
+    assert_eq!(location(&it), (None, 0));
     it.raise("a");
     assert!(matches!(it.next_batch(lease, call), Continued::Turn(_)));
-    assert_eq!(place(&it), at_client);
+    assert_eq!(location(&it), at_client);
 }
 
 #[test]

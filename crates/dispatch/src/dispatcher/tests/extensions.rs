@@ -78,7 +78,7 @@ fn only_activities_with_a_reference_are_left_to_that_worker() {
         tags: Default::default(),
         trace: None,
     };
-    fixture.answer(lease, vec![large, activity("Work")]);
+    fixture.respond(lease, vec![large, activity("Work")]);
     for (stream, has_reference) in [(&old, false), (&new, true)] {
         let claimed = fixture.claim(stream, kind);
         let found = Vec::from_iter(claimed.iter().map(Claimed::may_have_references));

@@ -87,7 +87,7 @@ fn an_item_that_one_stream_abandons_is_offered_to_all_others_at_once() {
         assert!(fixture.claim_turns(&first).is_empty(), "it had its chance");
         let (lease, _) = fixture.claim_turns(&second).remove(0);
         let (offer, rest) = fixture.abandon(lease, true).expect("it waits");
-        assert_eq!(rest.as_secs(), delay, "a second refusal prolongs nothing");
+        assert_eq!(rest.as_secs(), delay, "a second rejection prolongs nothing");
         assert!(fixture.claim_turns(&second).is_empty());
         assert!(fixture.claim_turns(&first).is_empty());
         fixture.dispatcher.offer_delayed(early);
@@ -98,7 +98,7 @@ fn an_item_that_one_stream_abandons_is_offered_to_all_others_at_once() {
     fixture.abandon(lease, true).expect("it waits");
     let late = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&late).remove(0);
-    fixture.answer(lease, vec![complete()]);
+    fixture.respond(lease, vec![complete()]);
     fixture.assert_idle();
 }
 
@@ -171,7 +171,7 @@ fn an_item_that_no_worker_completes_is_parked_until_one_does() {
         [1, 0, 0],
         "not completed yet"
     );
-    fixture.answer(lease, vec![activity("X")]);
+    fixture.respond(lease, vec![activity("X")]);
     assert_eq!(fixture.dispatcher.tracker.parked(), [0; 3]);
     let claimed = fixture.claim(&stream, WorkKind::Activity);
     fixture.finish(lease_of(&claimed[0]));
@@ -206,7 +206,7 @@ fn the_end_of_an_instance_ends_what_is_parked_of_it() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![activity("X")]);
+    fixture.respond(lease, vec![activity("X")]);
     let mut last = None;
     for _ in 0..4 {
         let claimed = fixture.claim(&stream, WorkKind::Activity);
@@ -229,7 +229,7 @@ fn the_end_of_an_instance_ends_what_is_parked_of_it() {
         "the alarm came for nothing"
     );
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![complete()]);
+    fixture.respond(lease, vec![complete()]);
     fixture.assert_idle();
 }
 
@@ -269,7 +269,7 @@ fn a_turn_that_takes_nothing_waits_like_one_that_was_given_back() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![]);
+    fixture.respond(lease, vec![]);
     let event = bytes::Bytes::from_static(b"\x08\x01");
     fixture.apply(Command::RaiseEvent {
         key: Fixture::key("a"),
@@ -284,11 +284,11 @@ fn a_turn_that_takes_nothing_waits_like_one_that_was_given_back() {
             .begin_turn(lease)
             .expect("leased")
             .context;
-        let answer = TurnResponse {
+        let response = TurnResponse {
             events_processed: Some(0),
             ..TurnResponse::default()
         };
-        let turn = decide(&context, answer, fixture.now, &mut || {
+        let turn = decide(&context, response, fixture.now, &mut || {
             ExecutionId::new("fresh")
         });
         assert_eq!(
@@ -304,7 +304,7 @@ fn a_turn_that_takes_nothing_waits_like_one_that_was_given_back() {
     }
     assert_eq!(delays, [1, 2, 4]);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![complete()]);
+    fixture.respond(lease, vec![complete()]);
     fixture.assert_idle();
 }
 
@@ -315,7 +315,7 @@ fn items_that_are_leased_for_too_long_are_found_by_kind() {
     fixture.create("b", "A");
     let stream = fixture.stream(1, None);
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![activity("X")]);
+    fixture.respond(lease, vec![activity("X")]);
     let activity = lease_of(&fixture.claim(&stream, WorkKind::Activity)[0]);
     let (turn, _) = fixture.claim_turns(&stream).remove(0);
     let overdue = |fixture: &Fixture, seconds, turns, activities| -> Vec<LeaseId> {
@@ -364,7 +364,7 @@ fn items_that_are_lost_together_are_delivered_apart() {
     while let claimed @ [_, ..] = &fixture.claim_turns(&stream)[..] {
         ended.push(claimed.len());
         for (lease, _) in claimed {
-            fixture.answer(*lease, Vec::new());
+            fixture.respond(*lease, Vec::new());
         }
     }
     assert_eq!(ended.iter().sum::<usize>(), 7);
@@ -373,7 +373,7 @@ fn items_that_are_lost_together_are_delivered_apart() {
 
 #[test]
 fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
-    let patience = Duration::from_secs(10);
+    let timeout = Duration::from_secs(10);
     let mut fixture = Fixture::new();
     fixture.create("a", "A");
     let (frozen, idle) = (fixture.stream(5, None), fixture.stream(5, None));
@@ -381,7 +381,7 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
     let wait = |fixture: &mut Fixture, seconds| {
         fixture.now = fixture.now + Duration::from_secs(seconds);
         fixture.dispatcher.time_is(fixture.now);
-        fixture.dispatcher.check_leases(patience);
+        fixture.dispatcher.check_leases(timeout);
     };
     wait(&mut fixture, 10);
     assert!(fixture.claim_turns(&idle).is_empty());
@@ -395,7 +395,7 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
         fixture.dispatcher.leases.begin_turn(first).is_none(),
         "the first lease has ended"
     );
-    fixture.answer(second, Vec::new());
+    fixture.respond(second, Vec::new());
 
     fixture.create("b", "A");
     assert!(fixture.claim_turns(&frozen).is_empty());
@@ -404,8 +404,8 @@ fn a_slow_turn_goes_to_another_stream_and_its_worker_gets_no_more() {
 }
 
 #[test]
-fn the_late_answer_of_a_slow_worker_ends_its_stall() {
-    let answer = crate::TokenlessResponse {
+fn the_late_response_of_a_slow_worker_ends_its_stall() {
+    let response = crate::TokenlessResponse {
         digest: 1,
         is_repeated: false,
     };
@@ -419,18 +419,18 @@ fn the_late_answer_of_a_slow_worker_ends_its_stall() {
         fixture.dispatcher.time_is(fixture.now);
         fixture.dispatcher.check_leases(Duration::from_secs(10));
         for (lease, _) in fixture.claim_turns(&idle) {
-            fixture.answer(lease, Vec::new());
+            fixture.respond(lease, Vec::new());
         }
         fixture.create("c", "A");
         assert!(fixture.claim_turns(&slow).is_empty());
 
-        // The answer to any one of its turns is enough.
+        // The response to any one of its turns is enough.
         if has_token {
             fixture.dispatcher.note_token(lost[1].0);
         } else {
             let found = fixture
                 .dispatcher
-                .attribute(&Fixture::key("b"), fixture.now, answer);
+                .attribute(&Fixture::key("b"), fixture.now, response);
             assert_eq!(found, crate::Attribution::Late);
         }
         assert_eq!(fixture.claim_turns(&slow).len(), 1);

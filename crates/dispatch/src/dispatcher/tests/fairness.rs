@@ -6,7 +6,7 @@ use super::*;
 fn fan_out(fixture: &mut Fixture, stream: &WorkerStream, id: &str, activities: usize) {
     fixture.create(id, "A");
     let turns = fixture.claim_turns(stream);
-    fixture.answer(turns[0].0, vec![activity("X"); activities]);
+    fixture.respond(turns[0].0, vec![activity("X"); activities]);
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Fixture {
     fn complete_turns(&mut self, stream: &WorkerStream) -> usize {
         let turns = self.claim_turns(stream);
         for (lease, _) in &turns {
-            self.answer(*lease, vec![complete()]);
+            self.respond(*lease, vec![complete()]);
         }
         self.held_items(|_| turns.len())
     }
@@ -147,7 +147,7 @@ fn a_good_worker_takes_all_held_items_without_waiting() {
         for (lease, id) in fixture.claim_turns(&worker) {
             match id.starts_with("Broken") {
                 true => rejected += u32::from(fixture.hold(lease)),
-                false => fixture.answer(lease, vec![complete()]),
+                false => fixture.respond(lease, vec![complete()]),
             }
         }
         fixture.held_items(|_| ());
@@ -166,7 +166,7 @@ fn trials_go_behind_fresh_work_but_not_forever() {
         fixture.advance(Duration::from_secs(1));
         fixture.create(&format!("fresh-{second}"), "A");
         let (lease, id) = fixture.claim_turns(&worker).remove(0);
-        fixture.answer(lease, vec![complete()]);
+        fixture.respond(lease, vec![complete()]);
         trials.extend(id.starts_with("A-").then_some(second));
     }
     assert_eq!(trials, [6]);
@@ -200,7 +200,7 @@ fn a_retry_holds_again_unless_the_user_gives_up() {
         );
         let (lease, claimed) = fixture.claim_turns(&bad).remove(0);
         assert_eq!((fixture.hold(lease), claimed.as_str()), (false, id));
-        fixture.answer(lease, vec![complete()]);
+        fixture.respond(lease, vec![complete()]);
         assert!(!fixture.dispatcher.holds.is_given_up(&Item::Turn(key)));
     }
     assert_eq!(fixture.held(), 18);
@@ -223,7 +223,7 @@ fn a_held_activity_is_no_longer_held_once_a_worker_keeps_it() {
     fixture.create("a", "A");
     let [bad, good] = [0; 2].map(|_| fixture.stream(1, None));
     let (turn, _) = fixture.claim_turns(&bad).remove(0);
-    fixture.answer(turn, vec![activity("Ship")]);
+    fixture.respond(turn, vec![activity("Ship")]);
     let lease = lease_of(&fixture.claim(&bad, WorkKind::Activity)[0]);
     fixture.hold(lease);
     assert_eq!(fixture.listed_as_held(), ["a"]);
@@ -335,7 +335,7 @@ proptest! {
                 }
                 Step::Claim => leases.extend(fixture.claim_turns(&streams[stream]).into_iter().map(|it| it.0)),
                 Step::Hold => lease().into_iter().for_each(|it| _ = fixture.hold(it)),
-                Step::Complete => lease().into_iter().for_each(|it| fixture.answer(it, vec![complete()])),
+                Step::Complete => lease().into_iter().for_each(|it| fixture.respond(it, vec![complete()])),
                 Step::Abandon => lease().into_iter().for_each(|it| _ = fixture.dispatcher.abandon(it, true)),
                 Step::LoseStream => {
                     fixture.dispatcher.stream_lost(streams[stream].state.id);

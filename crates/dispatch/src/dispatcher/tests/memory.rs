@@ -114,9 +114,9 @@ impl World {
                     .claim(&self.streams[stream], WorkKind::Activity);
                 self.activities.extend(claimed.iter().map(lease_of));
             }
-            Step::Turn(activities) => self.answer(vec![activity("X"); activities], None),
-            Step::Complete => self.answer(vec![complete()], None),
-            Step::Idle => self.answer(vec![], Some(0)),
+            Step::Turn(activities) => self.respond(vec![activity("X"); activities], None),
+            Step::Complete => self.respond(vec![complete()], None),
+            Step::Idle => self.respond(vec![], Some(0)),
             Step::Result => {
                 if let Some(lease) = self.activities.pop_front() {
                     self.fixture.finish(lease);
@@ -170,7 +170,7 @@ impl World {
         }
     }
 
-    fn answer(&mut self, actions: Vec<Action>, events_processed: Option<u32>) {
+    fn respond(&mut self, actions: Vec<Action>, events_processed: Option<u32>) {
         let Some(lease) = self.turns.pop_front() else {
             return;
         };
@@ -182,13 +182,13 @@ impl World {
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
             .collect();
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions,
             events_processed,
             ..TurnResponse::default()
         };
         let now = self.fixture.now;
-        let turn = decide(&context, answer, now, &mut || ExecutionId::new("fresh"));
+        let turn = decide(&context, response, now, &mut || ExecutionId::new("fresh"));
         self.fixture.apply(Command::CompleteTurn(Box::new(turn)));
         self.fixture.dispatcher.settle(lease, Settled::Over);
         let again = self.fixture.take_released();
@@ -244,7 +244,7 @@ fn replacing_an_instance_over_and_over_keeps_nothing() {
     for _ in 0..1_000 {
         fixture.replace("a", "A");
         let (lease, _) = fixture.claim_turns(&stream).remove(0);
-        fixture.answer(lease, vec![activity("X"), activity("Y")]);
+        fixture.respond(lease, vec![activity("X"), activity("Y")]);
         let claimed = fixture.claim(&stream, WorkKind::Activity);
         let delayed = fixture.abandon(lease_of(&claimed[0]), true);
         assert!(delayed.is_some());
@@ -262,6 +262,6 @@ fn replacing_an_instance_over_and_over_keeps_nothing() {
         "the turn of the last one"
     );
     let (lease, _) = fixture.claim_turns(&stream).remove(0);
-    fixture.answer(lease, vec![complete()]);
+    fixture.respond(lease, vec![complete()]);
     fixture.assert_idle();
 }

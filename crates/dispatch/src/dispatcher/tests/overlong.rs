@@ -26,7 +26,7 @@ impl Fixture {
             tags: Default::default(),
             trace: None,
         };
-        self.answer(lease, vec![long]);
+        self.respond(lease, vec![long]);
         let event = event_raised(self.now, "Go", None);
         let key = Self::key(id);
         self.apply(Command::RaiseEvent { key, event });
@@ -53,7 +53,7 @@ impl Fixture {
         } else {
             fixture.create("large", "A");
             let (lease, _) = fixture.claim_turns(&worker).remove(0);
-            fixture.answer(lease, Vec::new());
+            fixture.respond(lease, Vec::new());
             let event = event_raised(fixture.now, "Go", Some(&vec![b'x'; RECEIVED_MAX as usize]));
             let key = Self::key("large");
             fixture.apply(Command::RaiseEvent { key, event });

@@ -16,7 +16,7 @@ fn fan_out(fixture: &mut Fixture, id: &str, activities: usize) {
     let stream = fixture.stream(1, None);
     fixture.create(id, "A");
     let turns = fixture.claim_turns(&stream);
-    fixture.answer(turns[0].0, vec![activity("X"); activities]);
+    fixture.respond(turns[0].0, vec![activity("X"); activities]);
 }
 
 /// Opens the stream of a worker that has six threads by default.
@@ -58,7 +58,7 @@ async fn probes(stream: &mut WorkerStream, queues: &Arc<HubQueues>) -> Vec<Probe
 }
 
 /// Sends the results of these probes together, and lets their round end.
-async fn answer_probes(fixture: &Fixture, hub: HubId, probes: &[Probe]) {
+async fn respond_to_probes(fixture: &Fixture, hub: HubId, probes: &[Probe]) {
     join_all(
         probes
             .iter()
@@ -76,8 +76,8 @@ async fn a_stream_gets_an_activity_for_each_thread_that_is_counted() {
     assert_eq!(probes(&mut stream, &queues).await, []);
     assert_eq!(fixture.claim(&stream, ACTIVITY).len(), 1);
     let sent = probes(&mut stream, &queues).await;
-    answer_probes(&fixture, HubId(2), &sent).await;
-    answer_probes(&fixture, HUB, &sent[..3]).await;
+    respond_to_probes(&fixture, HubId(2), &sent).await;
+    respond_to_probes(&fixture, HUB, &sent[..3]).await;
     probes(&mut stream, &queues).await;
     let claimed = fixture.claim(&stream, ACTIVITY);
     assert_eq!(

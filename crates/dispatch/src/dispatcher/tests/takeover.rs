@@ -8,7 +8,7 @@ impl Fixture {
     fn lease_activity(&mut self, id: &str, stream: &WorkerStream) -> LeaseId {
         self.create(id, "A");
         let turns = self.claim_turns(stream);
-        self.answer(turns[0].0, vec![activity("X")]);
+        self.respond(turns[0].0, vec![activity("X")]);
         lease_of(&self.claim(stream, WorkKind::Activity)[0])
     }
 
@@ -49,7 +49,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_leased_activity_stays_leased_and_its_answer_counts() {
+fn a_leased_activity_stays_leased_and_its_result_counts() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
     let lease = fixture.lease_activity("a", &stream);

@@ -1,4 +1,4 @@
-//! Tests of answers without a completion token.
+//! Tests of responses without a completion token.
 
 use longhaul_engine::dispatch::Turn;
 use longhaul_engine::history::event::event_raised;
@@ -6,30 +6,30 @@ use longhaul_engine::history::event::event_raised;
 use super::*;
 use crate::StreamLeases;
 use crate::lease::fingerprint;
-use crate::tokenless::late_answers::{
+use crate::tokenless::late_responses::{
     CONNECTED_MAX, INSTANCES_MAX, LATE_MAX, LateResponses, PER_INSTANCE_MAX,
 };
 use Attribution::{Late, Lease, Unconfirmed};
 
-/// Digests of the answer to an ended lease, and of the answer to the present turn.
+/// Digests of the response to an ended lease, and of the response to the present turn.
 const OLD: u64 = 1;
 const NEW: u64 = 2;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Ends the lease of the turn of "a" that a stream has. Afterwards, a turn of that id can be claimed.
 type Ending = fn(&mut Fixture, &WorkerStream);
 
 const ENDINGS: [(&str, Ending); 7] = [
     ("takeover", |fixture, _| {
-        fixture.now = fixture.now + PATIENCE * 2;
+        fixture.now = fixture.now + TIMEOUT * 2;
         fixture.dispatcher.time_is(fixture.now);
-        fixture.dispatcher.check_leases(PATIENCE);
+        fixture.dispatcher.check_leases(TIMEOUT);
     }),
     ("timeout", |fixture, _| {
-        fixture.now = fixture.now + PATIENCE * 2;
+        fixture.now = fixture.now + TIMEOUT * 2;
         fixture.dispatcher.time_is(fixture.now);
-        assert_eq!(fixture.dispatcher.take_back_overdue(|_| PATIENCE).len(), 1);
+        assert_eq!(fixture.dispatcher.take_back_overdue(|_| TIMEOUT).len(), 1);
     }),
     ("lost stream", |fixture, stream| {
         fixture.stream_lost(stream.state.id);
@@ -116,12 +116,12 @@ impl Fixture {
         found
     }
 
-    /// Lets an answer for "a" arrive.
+    /// Lets a response for "a" arrive.
     fn arrive(&mut self, digest: u64) -> Attribution<LeaseId> {
         self.attribute("a", digest, false)
     }
 
-    /// Runs the next turn of "a" until its answer counts, and commits it. Returns the number of runs.
+    /// Runs the next turn of "a" until its response counts, and commits it. Returns the number of runs.
     fn run_turn(&mut self, stream: &WorkerStream, actions: Vec<Action>) -> usize {
         for runs in 1..100 {
             let (lease, _) = self.one_turn(stream);
@@ -129,7 +129,7 @@ impl Fixture {
                 Unconfirmed => continue,
                 found => assert_eq!(found, Lease(lease)),
             }
-            self.answer(lease, actions);
+            self.respond(lease, actions);
             return runs;
         }
         panic!("the turn never ends");
@@ -148,23 +148,23 @@ impl Fixture {
 }
 
 #[test]
-fn trap_57_a_late_answer_never_counts_however_its_lease_has_ended_and_whenever_it_arrives() {
+fn trap_57_a_late_response_never_counts_however_its_lease_has_ended_and_whenever_it_arrives() {
     for (name, end) in ENDINGS {
-        for answers_before in 0..6 {
+        for responses_before in 0..6 {
             let (mut fixture, slow) = Fixture::with_slow_worker();
             end(&mut fixture, &slow);
             let other = fixture.tokenless_stream();
-            // The answers on their way, each with the number of its turn. The other worker answers in order.
+            // The responses on their way, each with the number of its turn. The other worker responds in order.
             let (mut sent, mut turn) = (VecDeque::new(), NEW);
             for arrival in 0..20 {
                 sent.extend(fixture.claim_turns(&other).iter().map(|_| turn));
-                let digest = match arrival == answers_before {
+                let digest = match arrival == responses_before {
                     true => OLD,
                     false => sent.pop_front().expect("no turn waits for the slow worker"),
                 };
                 if let Lease(lease) = fixture.arrive(digest) {
-                    assert_eq!(digest, turn, "{name}, after {answers_before} answers");
-                    fixture.answer(lease, Vec::new());
+                    assert_eq!(digest, turn, "{name}, after {responses_before} responses");
+                    fixture.respond(lease, Vec::new());
                     fixture.raise("a");
                     turn += 1;
                 }
@@ -175,7 +175,7 @@ fn trap_57_a_late_answer_never_counts_however_its_lease_has_ended_and_whenever_i
 }
 
 #[test]
-fn turns_run_twice_while_a_late_answer_is_expected_and_once_after_it() {
+fn turns_run_twice_while_a_late_response_is_expected_and_once_after_it() {
     for (name, end) in &ENDINGS[..6] {
         let (mut fixture, slow) = Fixture::with_slow_worker();
         end(&mut fixture, &slow);
@@ -203,7 +203,7 @@ fn a_turn_runs_again_with_the_same_events_and_time() {
         (first.new, first.context.started_at)
     );
     assert_eq!(fixture.arrive(NEW), Lease(lease));
-    fixture.answer(lease, Vec::new());
+    fixture.respond(lease, Vec::new());
     assert_eq!(
         fixture.one_turn(&slow).1.new.len(),
         1,
@@ -212,7 +212,7 @@ fn a_turn_runs_again_with_the_same_events_and_time() {
 }
 
 #[test]
-fn an_answer_confirms_nothing_for_the_next_instance() {
+fn a_response_confirms_nothing_for_the_next_instance() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     fixture.one_turn(&slow);
@@ -223,7 +223,7 @@ fn an_answer_confirms_nothing_for_the_next_instance() {
 }
 
 #[test]
-fn late_answers_do_not_confirm_each_other() {
+fn late_responses_do_not_confirm_each_other() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     fixture.one_turn(&slow);
@@ -236,12 +236,12 @@ fn late_answers_do_not_confirm_each_other() {
 }
 
 #[test]
-fn an_answer_that_a_node_forwards_again_neither_counts_for_the_next_turn_nor_confirms_itself() {
+fn a_response_that_a_node_forwards_again_neither_counts_for_the_next_turn_nor_confirms_itself() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     let Lease(lease) = fixture.arrive(OLD) else {
-        panic!("it is the only answer")
+        panic!("it is the only response")
     };
-    fixture.answer(lease, Vec::new());
+    fixture.respond(lease, Vec::new());
     fixture.raise("a");
     for _ in 0..2 {
         fixture.one_turn(&slow);
@@ -251,7 +251,7 @@ fn an_answer_that_a_node_forwards_again_neither_counts_for_the_next_turn_nor_con
 }
 
 #[test]
-fn an_answer_during_the_commit_of_another_is_late() {
+fn a_response_during_the_commit_of_another_is_late() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     let (lease, _) = fixture.one_turn(&slow);
@@ -260,7 +260,7 @@ fn an_answer_during_the_commit_of_another_is_late() {
 }
 
 #[test]
-fn an_orchestrator_that_never_answers_alike_gets_on() {
+fn an_orchestrator_that_never_responds_alike_gets_on() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     for digest in [10, 11] {
@@ -272,7 +272,7 @@ fn an_orchestrator_that_never_answers_alike_gets_on() {
 }
 
 #[test]
-fn an_unconfirmed_answer_after_the_loss_of_the_stream_leaves_the_turn_queued_once() {
+fn an_unconfirmed_response_after_the_loss_of_the_stream_leaves_the_turn_queued_once() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     fixture.one_turn(&slow);
@@ -303,7 +303,7 @@ fn workers_with_tokens_neither_cause_nor_get_repeated_turns() {
 }
 
 #[test]
-fn a_turn_that_is_given_back_leaves_no_late_answer() {
+fn a_turn_that_is_given_back_leaves_no_late_response() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     let lease = fixture.leased_turn(&Fixture::key("a"));
     fixture.abandon(lease.expect("leased"), false);
@@ -311,7 +311,7 @@ fn a_turn_that_is_given_back_leaves_no_late_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_is_expected_until_its_worker_has_been_gone_for_a_while() {
+async fn a_late_response_is_expected_until_its_worker_has_been_gone_for_a_while() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     let other = fixture.tokenless_stream();
@@ -329,7 +329,7 @@ async fn a_late_answer_is_expected_until_its_worker_has_been_gone_for_a_while() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_a_connected_worker_has_dropped_is_forgotten() {
+async fn a_response_that_a_connected_worker_has_dropped_is_forgotten() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     fixture.pass(CONNECTED_MAX).await;
@@ -337,7 +337,7 @@ async fn an_answer_that_a_connected_worker_has_dropped_is_forgotten() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_expects_late_answers_for_a_while_and_only_for_ids_from_before() {
+async fn a_new_leader_expects_late_responses_for_a_while_and_only_for_ids_from_before() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.succeed();
     fixture.replace("a", "A");
@@ -345,13 +345,13 @@ async fn a_new_leader_expects_late_answers_for_a_while_and_only_for_ids_from_bef
     fixture.create("b", "A");
     let (lease, _) = fixture.one_turn(&slow);
     assert_eq!(fixture.attribute("b", NEW, false), Lease(lease));
-    fixture.answer(lease, Vec::new());
+    fixture.respond(lease, Vec::new());
     fixture.pass(LATE_MAX).await;
     assert_eq!(fixture.runs_of_next_turn(&slow), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_answers_beyond_the_bounds_of_memory_are_expected_for_all_instances() {
+async fn late_responses_beyond_the_bounds_of_memory_are_expected_for_all_instances() {
     let (mut late, now) = (LateResponses::default(), tokio::time::Instant::now());
     let key = |number: usize| Fixture::key(&number.to_string());
     for number in std::iter::repeat_n(0, 100).chain(1..INSTANCES_MAX) {
@@ -368,7 +368,7 @@ async fn late_answers_beyond_the_bounds_of_memory_are_expected_for_all_instances
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_expects_late_answers_for_more_reused_ids_than_it_can_remember() {
+async fn a_new_leader_expects_late_responses_for_more_reused_ids_than_it_can_remember() {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     fixture.succeed();
     for number in 0..INSTANCES_MAX {
@@ -387,7 +387,7 @@ async fn a_new_leader_expects_late_answers_for_more_reused_ids_than_it_can_remem
 fn with_running_activity() -> (Fixture, WorkerStream, (LeaseId, i32)) {
     let (mut fixture, slow) = Fixture::with_slow_worker();
     let turn = fixture.leased_turn(&Fixture::key("a"));
-    fixture.answer(turn.expect("leased"), vec![activity("X")]);
+    fixture.respond(turn.expect("leased"), vec![activity("X")]);
     let running = fixture.one_activity(&slow);
     (fixture, slow, running)
 }
@@ -447,7 +447,7 @@ fn the_result_of_an_earlier_delivery_of_an_activity_counts() {
 }
 
 #[test]
-fn a_node_forgets_the_lease_that_a_result_answers_and_keeps_others() {
+fn a_node_forgets_the_lease_that_a_result_completes_and_keeps_others() {
     let (mut fixture, _slow, (_, alias)) = with_running_activity();
     let leases = StreamLeases::default();
     leases.add(fixture.change_leader());
@@ -515,7 +515,7 @@ fn other_workers_get_the_task_id() {
 
 /// A partition rejects commits for a moment during a split. Without this rule, the turn would run again and again meanwhile.
 #[test]
-fn a_confirmed_answer_counts_again_after_a_failed_commit_and_no_other_does() {
+fn a_confirmed_response_counts_again_after_a_failed_commit_and_no_other_does() {
     let (mut fixture, _slow) = Fixture::with_slow_worker();
     fixture.replace("a", "A");
     let stream = fixture.tokenless_stream();
@@ -529,7 +529,7 @@ fn a_confirmed_answer_counts_again_after_a_failed_commit_and_no_other_does() {
     assert_eq!(fixture.arrive(OLD), Unconfirmed);
 }
 
-/// A new leader offers early turns until it has seen an answer without a token.
+/// A new leader offers early turns until it has seen a response without a token.
 #[test]
 fn an_unconfirmed_early_turn_runs_again_only_after_the_commit_of_its_message() {
     let (mut fixture, _slow) = Fixture::with_slow_worker();

@@ -26,7 +26,7 @@ fn account(text: &str) -> Account {
 }
 
 impl Hub {
-    /// Each path is an instance and its descendants. `a=q` holds a place of the account `q`, and `a?q` waits for one.
+    /// Each path is an instance and its descendants. `a=q` holds a slot in the account `q`, and `a?q` waits for one.
     fn of(paths: &[&str]) -> Self {
         let mut hub = Self::default();
         for path in paths {
@@ -144,7 +144,7 @@ fn there_is_no_deadlock_while_any_holder_can_end() {
 }
 
 #[test]
-fn each_holder_lends_its_place_to_one_descendant() {
+fn each_holder_lends_its_slot_to_one_descendant() {
     for (paths, start, expected) in [
         (
             &["a=two p x?two", "b=two q y?two"][..],
@@ -172,7 +172,7 @@ fn each_holder_lends_its_place_to_one_descendant() {
             "both/initech",
             &["x"],
         ),
-        // The borrower lends the place on, and the first holder has none to lend.
+        // The borrower lends the slot on, and the first holder has none to lend.
         (&["a=one p b=one q y?one", "p x?one"], "one", &["y"]),
         (&["a=one b=uno x?one"], "one", &["x"]),
         (&["a=one x?uno", "b=uno p y?uno"], "one", &["y"]),

@@ -11,7 +11,7 @@ const BUSY: WorkerPool = WorkerPool(2);
 const GIVEN_BACK: Work = Work {
     partition: 1,
     need: Need::Start,
-    place: Place::Since(2),
+    position: Place::Since(2),
     is_given_back: true,
     ..RUN
 };
@@ -20,7 +20,7 @@ const GIVEN_BACK: Work = Work {
 const UNCLAIMED: Work = Work {
     need: Need::Start,
     class: UNWANTED,
-    place: Place::Since(1),
+    position: Place::Since(1),
     ..RUN
 };
 
@@ -90,13 +90,13 @@ fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
 fn given_back_items_are_tried_again_oldest_first_whatever_their_priorities() {
     let mut cluster = Cluster::new(limit(Need::Turn, 1), NO_LIMITS);
     let later = Work {
-        place: Place::Since(3),
+        position: Place::Since(3),
         ..GIVEN_BACK
     };
     cluster.add(20, later.with(Priority::FIRST));
     cluster.add(1, GIVEN_BACK);
     cluster.pass(ms(1_100), ms(1));
-    assert_eq!(cluster.handed_out[0].place, GIVEN_BACK.place);
+    assert_eq!(cluster.handed_out[0].position, GIVEN_BACK.position);
 }
 
 #[test]
@@ -141,10 +141,10 @@ fn given_back_items_of_another_tenant_do_not_take_the_turn_at_an_expired_permit(
 fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_rejected() {
     for class in [GIVEN_BACK.class, UNWANTED] {
         let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
-        let place = Place::Since(0);
+        let position = Place::Since(0);
         let older = Work {
             class,
-            place,
+            position,
             ..GIVEN_BACK
         };
         cluster.add(100, older);
@@ -194,7 +194,7 @@ fn an_expiry_keeps_the_priorities_within_a_pool() {
 }
 
 #[test]
-fn a_freed_place_waits_for_the_urgent_work_of_a_worker_that_has_lately_had_a_free_slot() {
+fn a_freed_slot_waits_for_the_urgent_work_of_a_worker_that_has_lately_had_a_free_slot() {
     let mut cluster = Cluster::with_busy(BUSY, UNCLAIMED.needing(Need::Run).with(Priority::FIRST));
     cluster.pass(10 * PERMIT_LIFETIME, ms(1));
     cluster.ask_everywhere(BUSY);

@@ -9,7 +9,7 @@ const START: Work = Work {
     ..RUN
 };
 
-fn set_place(cluster: &mut Cluster, partition: usize, id: &str, holds: bool) {
+fn set_slot(cluster: &mut Cluster, partition: usize, id: &str, holds: bool) {
     let (tenant, _) = id.split_once(':').expect("a tenant");
     let account = Account {
         queue: QUEUE.into(),
@@ -25,7 +25,7 @@ fn a_sleeping_tenant_takes_about_a_hundred_bytes() {
     let mut cluster = Cluster::new(NO_LIMITS, limit(Need::Start, 1));
     cluster.settle();
     for number in 0..TENANTS {
-        set_place(&mut cluster, 0, &format!("{number:036}:1"), true);
+        set_slot(&mut cluster, 0, &format!("{number:036}:1"), true);
     }
     cluster.pass(ms(1_000), ms(500));
     let bytes = cluster.leaders[0].gate.account_bytes() / TENANTS;
@@ -46,7 +46,7 @@ fn sleeping_instances_count_after_sweeps_and_in_new_sessions() {
     {
         let mut cluster = Cluster::new(NO_LIMITS, limit(Need::Start, instances));
         for number in 0..instances as usize {
-            set_place(&mut cluster, number % 2, &format!("a:{number}"), true);
+            set_slot(&mut cluster, number % 2, &format!("a:{number}"), true);
         }
         cluster.settle();
         cluster.add(2, START.of("a").at(2));
@@ -55,7 +55,7 @@ fn sleeping_instances_count_after_sweeps_and_in_new_sessions() {
         cluster.pass(ms(2_000), ms(100));
         assert_eq!(cluster.count("a", Need::Start), 0);
 
-        set_place(&mut cluster, 1, "a:1", false);
+        set_slot(&mut cluster, 1, "a:1", false);
         cluster.pass(ms(2_000), ms(100));
         assert_eq!(cluster.count("a", Need::Start), 1);
     }
@@ -68,7 +68,7 @@ fn the_instances_of_a_silent_partition_stop_counting() {
         (NO_LIMITS, limit(Need::Start, 1)),
     ] {
         let mut cluster = Cluster::new(limits, tenant_limits);
-        set_place(&mut cluster, 1, "a:1", true);
+        set_slot(&mut cluster, 1, "a:1", true);
         cluster.add(2, START.of("a"));
         cluster.settle();
         cluster.leaders[1].is_silent = true;
@@ -89,7 +89,7 @@ fn the_room_of_thousands_of_waiting_tenants_is_estimated_from_some_of_them() {
             cluster.add(1, START.of(tenant).at(partition));
         }
         if number % 2 == 0 {
-            set_place(&mut cluster, 0, &format!("{tenant}:1"), true);
+            set_slot(&mut cluster, 0, &format!("{tenant}:1"), true);
         }
     }
     cluster.settle();

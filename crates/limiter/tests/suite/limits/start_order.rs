@@ -6,7 +6,7 @@ const TENANTS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 fn start(tenant: &'static str, since: i64, partition: usize) -> Work {
     Work {
-        place: Place::Since(since),
+        position: Place::Since(since),
         ..RUN.needing(Need::Start).of(tenant).at(partition)
     }
 }
@@ -23,7 +23,7 @@ fn with_starts(starts: impl IntoIterator<Item = Work>) -> Cluster {
 
 fn started(cluster: &Cluster, tenant: &str) -> Vec<Place> {
     let of_tenant = cluster.handed_out.iter().filter(|it| it.tenant == tenant);
-    of_tenant.map(|it| it.place).collect()
+    of_tenant.map(|it| it.position).collect()
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn a_partition_that_does_not_respond_to_a_lookup_delays_starts_only_once() {
 }
 
 #[test]
-fn an_urgent_start_keeps_the_next_place_during_its_lookup() {
+fn an_urgent_start_keeps_the_next_slot_during_its_lookup() {
     let mut cluster = Cluster::new(limit(Need::Start, 1), limit(Need::Start, 1));
     cluster.leaders[1].gate.set_crowded(vec![QUEUE.into()]);
     cluster.settle();

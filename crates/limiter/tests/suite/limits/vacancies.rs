@@ -41,7 +41,7 @@ fn only_crowded_partitions_learn_that_a_full_tenant_has_room() {
 }
 
 #[test]
-fn there_is_no_vacancy_if_the_tenant_was_not_full_or_a_waiting_item_takes_its_place() {
+fn there_is_no_vacancy_if_the_tenant_was_not_full_or_a_waiting_item_takes_its_slot() {
     for items in [1, 3] {
         let mut cluster = with_work(Need::Start, 2, items);
         cluster.end(1);
@@ -101,7 +101,7 @@ fn a_raised_limit_of_one_tenant_is_a_vacancy() {
 }
 
 #[test]
-fn a_free_place_is_reported_at_once_although_no_work_waits_in_memory() {
+fn a_free_slot_is_reported_at_once_although_no_work_waits_in_memory() {
     let mut cluster = with_work(Need::Run, 1, 1);
     cluster.end(1);
     assert_eq!(cluster.leaders[1].vacancies.len(), 1);

@@ -20,7 +20,7 @@ enum Step {
     /// Closes the stream with this number, modulo the number of streams.
     Close(usize),
     /// Completes the oldest item of a worker.
-    Answer(usize),
+    Complete(usize),
     Abandon(usize, AbandonDelay),
     Cut(NodeId),
     Reconnect(NodeId),
@@ -40,7 +40,7 @@ fn step() -> impl Strategy<Value = Step> {
             6 => node().prop_map(Step::Create),
             3 => (node(), 1..4_u32).prop_map(|(node, limit)| Step::Open(node, limit)),
             1 => any::<usize>().prop_map(Step::Close),
-            6 => any::<usize>().prop_map(Step::Answer),
+            6 => any::<usize>().prop_map(Step::Complete),
             2 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::None)),
             3 => any::<usize>().prop_map(|which| Step::Abandon(which, AbandonDelay::Backoff)),
             1 => node().prop_map(Step::Cut),
@@ -114,7 +114,7 @@ impl Run {
                     worker.job.abort();
                 }
             }
-            Step::Answer(which) => self.answer(which).await,
+            Step::Complete(which) => self.respond(which).await,
             Step::Abandon(which, delay) => {
                 if let Some((node, item)) = self.drop_oldest(which) {
                     let node = self.world.node(node);
@@ -171,14 +171,14 @@ impl Run {
         Some((self.created[item.key().id.as_str()], item))
     }
 
-    async fn answer(&mut self, which: usize) {
+    async fn respond(&mut self, which: usize) {
         let Some((node, item)) = self.drop_oldest(which) else {
             return;
         };
         let node = self.world.node(node);
         // The lease may have ended in the meantime.
         if node.partition().turn_lease(node.lease(&item)).is_some() {
-            node.answer_turn(&item).await;
+            node.respond_to_turn(&item).await;
             let first = self.done.insert(item.key().id.to_string());
             assert!(first, "{:?} was leased twice", item.key());
         }
@@ -232,7 +232,7 @@ impl Run {
         let all = self.created.len();
         let begun = Instant::now();
         while self.done.len() < all {
-            self.answer(0).await;
+            self.respond(0).await;
             // tidy: the clock is paused.
             sleep(Duration::from_millis(20)).await;
             let waiting = all - self.done.len();

@@ -81,11 +81,11 @@ impl Leased {
             tags: Default::default(),
             trace: None,
         };
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: vec![Decided { id: 1, action }],
             ..TurnResponse::default()
         };
-        let completed = partition.complete_turn(lease.expect("leased"), answer);
+        let completed = partition.complete_turn(lease.expect("leased"), response);
         completed.await.expect("committed");
         let activity = next(&mut stream).await;
         assert_eq!(text(&activity), "activity of a");
@@ -120,7 +120,7 @@ impl Leased {
     }
 
     /// Completes the activity at the current leader.
-    async fn answer(&self) {
+    async fn respond(&self) {
         let partition = Self::leader(&self.cluster).await;
         let lease = Self::lease(&self.cluster, &self.activity);
         let lease = partition.activity_lease(&key("a"), lease);
@@ -140,7 +140,7 @@ async fn an_activity_stays_with_its_worker_while_leaders_change() {
         let worker_streams = leased.cluster.router(BYSTANDER).worker_streams();
         assert_eq!(worker_streams.out(), 1, "it still takes its slot");
     }
-    leased.answer().await;
+    leased.respond().await;
     // The slot is free again, so the next turn may go to either stream.
     let turn = tokio::select! {
         turn = next(&mut leased.stream) => turn,
@@ -228,7 +228,7 @@ async fn work_gets_around_a_cut_link_and_is_not_repeated_when_the_link_is_back()
         leased.cluster.links.cut(BYSTANDER, node);
     }
     nothing(&mut other).await;
-    leased.answer().await;
+    leased.respond().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -237,7 +237,7 @@ async fn a_new_leader_learns_the_leases_of_a_node_behind_a_cut_link() {
     let mut other = open(leased.cluster.router(REPLICAS[0]));
     leased.move_leader().await;
     nothing(&mut other).await;
-    leased.answer().await;
+    leased.respond().await;
 }
 
 #[tokio::test(start_paused = true)]

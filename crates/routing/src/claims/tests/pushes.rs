@@ -67,7 +67,7 @@ async fn an_item_goes_back_if_its_slot_was_filled_meanwhile() {
             1
         );
         assert_eq!(world.node(ONE).out(), 1);
-        world.node(first).answer_turn(&turn).await;
+        world.node(first).respond_to_turn(&turn).await;
         let items = [next(&mut stream).await, next(&mut stream).await];
         let mut items = items.map(|it| (it.key().id.as_str().to_owned(), it.kind().name()));
         items.sort();
@@ -119,7 +119,7 @@ async fn a_stopping_node_returns_an_activity_that_was_pushed_as_its_stream_close
     // The stream closes before, while and after the activity is on its way.
     for steps in 0..30 {
         let (world, stream, turn) = stopping_world().await;
-        world.node(TWO).answer_turn(&turn).await;
+        world.node(TWO).respond_to_turn(&turn).await;
         for _ in 0..steps {
             tokio::task::yield_now().await;
         }
@@ -134,7 +134,10 @@ async fn a_stopping_node_returns_an_activity_that_a_closed_stream_had_claimed() 
     let (world, stream, _) = stopping_world().await;
     drop(stream);
     let mut local = world.node(TWO).stream(1);
-    world.node(TWO).answer_turn(&next(&mut local).await).await;
+    world
+        .node(TWO)
+        .respond_to_turn(&next(&mut local).await)
+        .await;
     drop(local);
     world.node(TWO).handler.held.send_replace(true);
     let mut claiming = world.node(ONE).stream(5);

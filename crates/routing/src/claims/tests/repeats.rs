@@ -32,7 +32,7 @@ async fn a_lost_notice_is_repeated_every_second_until_the_item_is_claimed() {
     assert!((10..=11).contains(&notified(node)), "{}", notified(node));
     node.lose_notices(false);
     let turn = promptly(&mut stream).await;
-    world.node(TWO).answer_turn(&turn).await;
+    world.node(TWO).respond_to_turn(&turn).await;
     // The stream takes no activities, so this one would stay queued.
     drop(stream);
     let mut stream = node.stream(1);
@@ -45,7 +45,7 @@ async fn a_lost_notice_is_repeated_every_second_until_the_item_is_claimed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stalled_stream_gets_work_when_its_stall_ends() {
-    for answers_late in [true, false] {
+    for responds_late in [true, false] {
         let world = World::start(&[ONE, TWO]).await;
         let leader = world.node(TWO);
         let mut slow = world.node(ONE).stream(5);
@@ -54,7 +54,7 @@ async fn a_stalled_stream_gets_work_when_its_stall_ends() {
         let mut other = leader.stream_of([1, 0, 0], None);
         let taken_over = next(&mut other).await;
         let stalled_at = Instant::now();
-        leader.answer_turn(&taken_over).await;
+        leader.respond_to_turn(&taken_over).await;
         nothing_for(&mut slow, 5).await;
         let before = (notified(world.node(ONE)), world.asked());
         nothing_for(&mut slow, 20).await;
@@ -63,7 +63,7 @@ async fn a_stalled_stream_gets_work_when_its_stall_ends() {
             before,
             "nothing while it lasts"
         );
-        let activity = if answers_late {
+        let activity = if responds_late {
             assert!(leader.partition().turn_lease(leader.lease(&lost)).is_none());
             promptly(&mut slow).await
         } else {

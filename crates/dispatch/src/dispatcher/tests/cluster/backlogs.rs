@@ -26,12 +26,12 @@ async fn with_a_fan_out(nodes: usize, partitions: u16) -> Cluster {
     cluster
 }
 
-/// Returns the places of the activities of orders among all that have begun.
-fn places_of_orders(cluster: &Cluster) -> Vec<usize> {
+/// Returns the positions of the activities of orders among all that have begun.
+fn positions_of_orders(cluster: &Cluster) -> Vec<usize> {
     let begun = cluster.begun.iter().enumerate();
     begun
         .filter(|(_, id)| id.starts_with("order"))
-        .map(|(place, _)| place)
+        .map(|(position, _)| position)
         .collect()
 }
 
@@ -63,11 +63,11 @@ async fn a_backlog_gets_one_item_in_ten_and_the_slots_that_are_left() {
         cluster
             .work_until(&mut worker, |it| it.begun.len() == 200)
             .await;
-        let places = places_of_orders(&cluster);
-        let later = Vec::from_iter(places.iter().skip_while(|it| **it < 50));
+        let positions = positions_of_orders(&cluster);
+        let later = Vec::from_iter(positions.iter().skip_while(|it| **it < 50));
         assert!(
             later.len() == 15 && later.is_sorted_by(|a, b| **a + 10 == **b),
-            "{places:?} with {partitions} partitions"
+            "{positions:?} with {partitions} partitions"
         );
 
         let mut large = cluster.worker([0, 1_000, 0]);
@@ -75,21 +75,21 @@ async fn a_backlog_gets_one_item_in_ten_and_the_slots_that_are_left() {
         cluster.work(&mut large).await;
         assert_eq!(large.running.len(), 1_000);
         assert_eq!(
-            cluster.begun.len() - places_of_orders(&cluster).len(),
+            cluster.begun.len() - positions_of_orders(&cluster).len(),
             1_000
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_small_burst_keeps_its_place() {
+async fn a_small_burst_keeps_its_position() {
     for (nodes, partitions) in SIZES {
         let (mut cluster, burst) = (with_a_fan_out(nodes, partitions).await, 64);
         start_orders(&mut cluster, 0..burst, &[1]);
         cluster.run_turns().await;
         let mut worker = cluster.worker([0, 1, 0]);
         cluster
-            .work_until(&mut worker, |it| places_of_orders(it).len() == burst)
+            .work_until(&mut worker, |it| positions_of_orders(it).len() == burst)
             .await;
         let all = cluster.begun.len();
         assert!(

@@ -22,13 +22,13 @@ async fn idle_streams(
     specs: &[Option<Filters>],
     pool: Option<ThreadPool>,
 ) -> Vec<WorkerStream> {
-    let places = specs.iter().cloned().enumerate();
-    idle_streams_at(cluster, places, pool).await
+    let locations = specs.iter().cloned().enumerate();
+    idle_streams_at(cluster, locations, pool).await
 }
 
 async fn idle_streams_at(
     cluster: &mut Cluster,
-    places: impl Iterator<Item = (usize, Option<Filters>)>,
+    locations: impl Iterator<Item = (usize, Option<Filters>)>,
     pool: Option<ThreadPool>,
 ) -> Vec<WorkerStream> {
     let open = |(node, filters): (usize, Option<Filters>)| {
@@ -44,7 +44,7 @@ async fn idle_streams_at(
         }
         stream
     };
-    let mut streams = Vec::from_iter(places.map(open));
+    let mut streams = Vec::from_iter(locations.map(open));
     take(cluster, &mut streams, 5).await;
     streams
 }
@@ -77,7 +77,7 @@ async fn fan_out(cluster: &mut Cluster, id: &str) {
 async fn begin_fan_out(cluster: &mut Cluster, id: &str, activities: usize) -> Worker {
     cluster.start(id, ("Import", "Parse"), &[activities]);
     let mut turns = cluster.worker([1, 0, 0]);
-    cluster.answer(&turns.stream.next().await.expect("the first turn"));
+    cluster.respond(&turns.stream.next().await.expect("the first turn"));
     turns
 }
 
@@ -97,10 +97,10 @@ async fn workers_with_many_slots_share_a_fan_out() {
 
 #[tokio::test(start_paused = true)]
 async fn shares_do_not_depend_on_the_nodes_of_the_workers() {
-    for (nodes, places) in LAYOUTS {
+    for (nodes, locations) in LAYOUTS {
         for activities in [36, 300] {
             let mut cluster = Cluster::new(nodes, 1);
-            let specs = places.into_iter().map(|node| (node, None));
+            let specs = locations.into_iter().map(|node| (node, None));
             let mut streams = idle_streams_at(&mut cluster, specs, None).await;
             for id in ["a", "b", "c"] {
                 let mut turns = begin_fan_out(&mut cluster, id, activities).await;
@@ -110,10 +110,10 @@ async fn shares_do_not_depend_on_the_nodes_of_the_workers() {
                 assert_eq!(shares.iter().sum::<usize>(), activities);
                 assert!(
                     shares.iter().all(|it| fair.contains(it)),
-                    "{id} at {places:?}: {shares:?}"
+                    "{id} at {locations:?}: {shares:?}"
                 );
-                taken.iter().flatten().for_each(|it| cluster.answer(it));
-                cluster.answer(&turns.stream.next().await.expect("the last turn"));
+                taken.iter().flatten().for_each(|it| cluster.respond(it));
+                cluster.respond(&turns.stream.next().await.expect("the last turn"));
                 take(&mut cluster, &mut streams, 5).await;
             }
         }
@@ -122,10 +122,10 @@ async fn shares_do_not_depend_on_the_nodes_of_the_workers() {
 
 #[tokio::test(start_paused = true)]
 async fn fan_outs_that_begin_during_a_pause_are_shared() {
-    for (nodes, places) in LAYOUTS {
+    for (nodes, locations) in LAYOUTS {
         for ticks_between in [1, 3, 10] {
             let mut cluster = Cluster::new(nodes, 4);
-            let specs = places.into_iter().map(|node| (node, None));
+            let specs = locations.into_iter().map(|node| (node, None));
             let mut streams = idle_streams_at(&mut cluster, specs, None).await;
             let mut shares = [0; 3];
             for id in 0..6 {
@@ -137,7 +137,7 @@ async fn fan_outs_that_begin_during_a_pause_are_shared() {
             assert_eq!(shares.iter().sum::<usize>(), 72);
             assert!(
                 shares.iter().all(|it| (12..=36).contains(it)),
-                "{ticks_between} ticks apart at {places:?}: {shares:?}"
+                "{ticks_between} ticks apart at {locations:?}: {shares:?}"
             );
         }
     }
@@ -158,7 +158,7 @@ async fn the_activities_of_another_task_hub_do_not_enlarge_a_share() {
     });
     let turn = turns.next().await.expect("the first turn");
     let lease = Tokens::named_lease(turn.token()).expect("ours");
-    leader.with(|it| it.answer(lease, vec![activity("Parse"); 100]));
+    leader.with(|it| it.respond(lease, vec![activity("Parse"); 100]));
 
     let specs = [0; 3].into_iter().map(|node| (node, None));
     let mut streams = idle_streams_at(&mut cluster, specs, None).await;
@@ -206,6 +206,6 @@ async fn windows_hold_for_the_work_of_other_nodes() {
     fan_out(&mut cluster, "a").await;
     let taken = take(&mut cluster, &mut streams, 50).await;
     assert_eq!(counts(&taken), [2, 2]);
-    cluster.answer(&taken[1][0]);
+    cluster.respond(&taken[1][0]);
     assert_eq!(counts(&take(&mut cluster, &mut streams, 50).await), [0, 1]);
 }

@@ -307,7 +307,7 @@ async fn work_that_the_stream_does_not_take_is_not_missed() {
             assert!(node.drain_worker(HUB, &WorkerName::Connection(1)))
         }),
         ("its node's drain", "A", |node, _| node.drain()),
-        ("no answer to pings", "A", |node, _| {
+        ("no response to pings", "A", |node, _| {
             node.set_responsive(1, false)
         }),
         ("its credential", "A", |node, _| node.set_expired(1, true)),

@@ -27,7 +27,7 @@ async fn work_slowly(cluster: &mut Cluster, worker: &mut Worker) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_older_instances_of_a_slow_worker_leave_a_free_place_to_an_idle_one() {
+async fn the_older_instances_of_a_slow_worker_leave_a_free_slot_to_an_idle_one() {
     for (nodes, partitions) in [(1, 1), (1, 32), (3, 32)] {
         let mut cluster = Cluster::new(nodes, partitions);
         let mut definition = Definition::default();

@@ -11,7 +11,7 @@ const NAME: &str = "job";
 /// Three tenants with two instances or entities each.
 const IDS: [&str; 6] = ["a:1", "a:2", "b:1", "b:2", "c:1", "c:2"];
 
-/// The fate of the work within 1.2 s, at a worker that answers nothing and is then lost.
+/// The outcome of the work within 1.2 s, at a worker that completes nothing and is then lost.
 #[derive(Debug)]
 struct Outcome {
     items: usize,

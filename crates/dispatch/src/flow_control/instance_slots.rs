@@ -1,16 +1,16 @@
-//! Decides which instances hold a place of their task queue, and counts them.
+//! Decides which instances hold a slot in their task queue, and counts them.
 //!
 //! ```text
 //!                      ┌──── first turn given back or lost ────┐
 //!                      ▼                                       │
-//!   pending ──► waits for a place ──permit, lease──► holds: `Leased` ──committed──► holds: `Begun` ──► ended
+//!   pending ──► waits for a slot ───permit, lease──► holds: `Leased` ──committed──► holds: `Begun` ──► ended
 //!                      │                               ▲       │
-//!                      │                             lease   lost after its answer
+//!                      │                             lease   lost after its response
 //!                      │                               │       ▼
 //!                      └────────── lent ───────────► holds: `Reserved`
 //! ```
 //!
-//! Events only say which instance to look at. [`FlowControl::count_instance`] then derives its place from the state.
+//! Events only say which instance to look at. [`FlowControl::count_instance`] then derives its slot from the state.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,14 +33,14 @@ use crate::{Class, Item, ItemTracker, LeaseTable};
 /// Number of index rows that are read at a time.
 const INDEX_PAGE_ROWS: usize = 4_096;
 
-/// The reason why an instance holds a place.
+/// The reason why an instance holds a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Holding {
     /// Its first turn is committed.
     Begun,
-    /// A worker has its first turn, or the answer is being committed.
+    /// A worker has its first turn, or the response is being committed.
     Leased,
-    /// Its first turn waits for a worker, and needs no other place: an answer may still be committed, or the place is lent.
+    /// Its first turn waits for a worker, and needs no other slot: a response may still be committed, or the slot is lent.
     Reserved,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct InstanceSlots {
     pub(crate) waiting: WaitingChildren,
 }
 
-/// The instances that may hold a place and are not counted yet.
+/// The instances that may hold a slot and are not counted yet.
 #[derive(Debug)]
 enum Uncounted {
     /// All active ones after this key.
@@ -94,7 +94,7 @@ impl IdStack {
 }
 
 impl InstanceSlots {
-    /// Returns whether a pending instance holds a place.
+    /// Returns whether a pending instance holds a slot.
     pub(super) fn is_starting(&self, id: &InstanceId) -> bool {
         self.starting.contains_key(id)
     }
@@ -103,7 +103,7 @@ impl InstanceSlots {
         self.uncounted.is_none()
     }
 
-    /// Returns why an instance that counts holds a place; `None` if it does not.
+    /// Returns why an instance that counts holds a slot; `None` if it does not.
     fn holding(
         &self,
         key: &InstanceKey,
@@ -113,7 +113,7 @@ impl InstanceSlots {
         if status != Status::Pending {
             return (!status.is_terminal()).then_some(Holding::Begun);
         }
-        match tracker.place(&Item::Turn(key.clone()))? {
+        match tracker.state(&Item::Turn(key.clone()))? {
             ItemState::Leased { lease } => {
                 let has_turn = matches!(leases.by_number(lease)?.body, Body::Turn(_));
                 has_turn.then_some(Holding::Leased)
@@ -139,7 +139,7 @@ pub(super) fn counts(
 }
 
 impl LimitedHub {
-    /// Returns the account in which an instance counts while it holds a place.
+    /// Returns the account in which an instance counts while it holds a slot.
     fn account_of(&self, key: &InstanceKey, instance: &Instance) -> Option<Account> {
         let (item, queues) = (Item::Turn(key.clone()), self.gate.queues());
         let work = work(&item, &instance.name, Some(instance), None);
@@ -147,13 +147,13 @@ impl LimitedHub {
         counts(queues, &selection.queue, &work, instance).then(|| selection.account())
     }
 
-    fn set_place(&mut self, id: &InstanceId, place: Option<(Account, Holding)>) {
-        let (account, holding) = place.unzip();
+    fn set_slot(&mut self, id: &InstanceId, slot: Option<(Account, Holding)>) {
+        let (account, holding) = slot.unzip();
         match holding {
             Some(it @ (Holding::Leased | Holding::Reserved)) => {
-                self.places.starting.insert(id.clone(), it)
+                self.instance_slots.starting.insert(id.clone(), it)
             }
-            Some(Holding::Begun) | None => self.places.starting.remove(id),
+            Some(Holding::Begun) | None => self.instance_slots.starting.remove(id),
         };
         let before = self.gate.set_place(id, account.as_ref());
         if let Some(totals) = before.and_then(|it| self.totals.get_mut(&it.queue)) {
@@ -169,22 +169,22 @@ impl LimitedHub {
     pub(super) fn begin_counting(&mut self, hub: HubId, old: &HubQueues) -> Vec<InstanceKey> {
         let key = |id: &InstanceId| InstanceKey::new(hub, id.clone());
         // Sorting the items finds them again.
-        self.places.waiting = WaitingChildren::default();
+        self.instance_slots.waiting = WaitingChildren::default();
         if self.gate.queues().counts_like(old) {
             return Vec::new();
         }
-        let before = std::mem::take(&mut self.places);
+        let before = std::mem::take(&mut self.instance_slots);
         self.gate.clear_instance_slots();
         self.totals.values_mut().for_each(|it| it.instances = 0);
         if self.gate.queues().all().any(|it| it.counts_instances) {
-            self.places = InstanceSlots {
+            self.instance_slots = InstanceSlots {
                 are_limited: true,
                 starting: before.starting,
                 uncounted: Some(Uncounted::After(key(&InstanceId::trusted("")))),
                 ..InstanceSlots::default()
             };
         }
-        self.places.starting.keys().map(key).collect()
+        self.instance_slots.starting.keys().map(key).collect()
     }
 }
 
@@ -192,7 +192,7 @@ impl FlowControl {
     /// Notes that an instance has changed its status.
     pub(crate) fn note_instance(&mut self, key: &InstanceKey) {
         let limited = self.hubs.get(&key.hub);
-        if limited.is_some_and(|it| it.places.are_limited) && !key.id.is_entity() {
+        if limited.is_some_and(|it| it.instance_slots.are_limited) && !key.id.is_entity() {
             self.touched.insert(key.hub);
             self.uncounted_instances.push(key.clone());
         }
@@ -202,7 +202,7 @@ impl FlowControl {
     pub(crate) fn note_item(&mut self, item: &Item) {
         if let Item::Turn(key) = item
             && let Some(limited) = self.hubs.get(&key.hub)
-            && limited.places.is_starting(&key.id)
+            && limited.instance_slots.is_starting(&key.id)
         {
             self.note_instance(key);
         }
@@ -211,36 +211,36 @@ impl FlowControl {
     /// Notes that the turn of an instance is no longer wanted. Another instance with its id does not inherit a reservation.
     pub(crate) fn note_voided_turn(&mut self, key: &InstanceKey) {
         if let Some(limited) = self.hubs.get_mut(&key.hub) {
-            limited.places.starting.remove(&key.id);
+            limited.instance_slots.starting.remove(&key.id);
         }
         self.note_instance(key);
     }
 
-    /// Returns whether a pending instance holds a place.
+    /// Returns whether a pending instance holds a slot.
     pub(crate) fn is_starting(&self, key: &InstanceKey) -> bool {
         self.hubs
             .get(&key.hub)
-            .is_some_and(|it| it.places.is_starting(&key.id))
+            .is_some_and(|it| it.instance_slots.is_starting(&key.id))
     }
 
     /// Notes that the turn of an instance waits only on disk from now on.
     pub(crate) fn note_evicted(&mut self, key: &InstanceKey) {
         if let Some(limited) = self.hubs.get_mut(&key.hub) {
-            limited.places.waiting.remove(&key.id);
+            limited.instance_slots.waiting.remove(&key.id);
         }
     }
 
-    /// Keeps the place of a first turn that waits for a worker again, because its answer may still be committed.
+    /// Keeps the slot of a first turn that waits for a worker again, because its response may still be committed.
     pub(crate) fn reserve_instance_slot(&mut self, item: &Item) {
         if let Item::Turn(key) = item
             && let Some(limited) = self.hubs.get_mut(&key.hub)
-            && let Some(holding) = limited.places.starting.get_mut(&key.id)
+            && let Some(holding) = limited.instance_slots.starting.get_mut(&key.id)
         {
             *holding = Holding::Reserved;
         }
     }
 
-    /// Gives an instance its place or takes it away, as its record and the state of its turn demand. Returns whether it needs a place
+    /// Gives an instance its slot or takes it away, as its record and the state of its turn demand. Returns whether it needs a slot
     /// and has none.
     pub(crate) fn count_instance(
         &mut self,
@@ -251,27 +251,29 @@ impl FlowControl {
         let Some(limited) = self
             .hubs
             .get_mut(&key.hub)
-            .filter(|it| it.places.are_limited)
+            .filter(|it| it.instance_slots.are_limited)
         else {
             return Ok(false);
         };
         self.touched.insert(key.hub);
         let instance = tables.instance(key)?.filter(|it| !it.status.is_terminal());
         let account = instance.and_then(|it| limited.account_of(key, it));
-        let holding = instance.and_then(|it| limited.places.holding(key, it.status, items));
+        let holding = instance.and_then(|it| limited.instance_slots.holding(key, it.status, items));
         let needs_instance_slot = account.is_some() && holding.is_none();
-        limited.set_place(&key.id, account.zip(holding));
+        limited.set_slot(&key.id, account.zip(holding));
         if !needs_instance_slot {
-            limited.places.waiting.remove(&key.id);
+            limited.instance_slots.waiting.remove(&key.id);
         }
         Ok(needs_instance_slot)
     }
 
-    /// Reserves a place above the limit for a sub-orchestration that waits for one. Returns the class of its turn.
+    /// Reserves a slot above the limit for a sub-orchestration that waits for one. Returns the class of its turn.
     pub(crate) fn lend_slot(&mut self, key: &InstanceKey) -> Option<Class> {
-        let places = &mut self.hubs.get_mut(&key.hub)?.places;
-        let class = places.waiting.class_of(&key.id)?.clone();
-        places.starting.insert(key.id.clone(), Holding::Reserved);
+        let instance_slots = &mut self.hubs.get_mut(&key.hub)?.instance_slots;
+        let class = instance_slots.waiting.class_of(&key.id)?.clone();
+        instance_slots
+            .starting
+            .insert(key.id.clone(), Holding::Reserved);
         Some(class)
     }
 
@@ -283,7 +285,10 @@ impl FlowControl {
         hub: HubId,
         limit: usize,
     ) -> Result<Vec<InstanceKey>, TableFault> {
-        let places = &mut self.hub_mut(hub).expect("it has definitions").places;
+        let instance_slots = &mut self
+            .hub_mut(hub)
+            .expect("it has definitions")
+            .instance_slots;
         let mut page = Vec::new();
         let load = |tables: &mut dyn Tables, key: &InstanceKey| {
             if key.hub == hub && !key.id.is_entity() {
@@ -292,7 +297,7 @@ impl FlowControl {
             }
             Ok(())
         };
-        places.uncounted = match places.uncounted.take() {
+        instance_slots.uncounted = match instance_slots.uncounted.take() {
             None => None,
             Some(Uncounted::After(after)) => {
                 let (_, next) = read_active(tables, Some(&after), limit, load)?;
@@ -309,7 +314,7 @@ impl FlowControl {
         Ok(page)
     }
 
-    /// Finds the holders of places in the index of waiting work, for the hubs that would otherwise read all their active instances.
+    /// Finds the holders of slots in the index of waiting work, for the hubs that would otherwise read all their active instances.
     /// The index must be complete. `unwritten` returns the instances whose last changes it may lack.
     pub fn find_holders_in_index(
         &mut self,
@@ -317,7 +322,7 @@ impl FlowControl {
         mut unwritten: impl FnMut() -> BTreeSet<InstanceKey>,
     ) -> Result<(), TableFault> {
         for (hub, limited) in &mut self.hubs {
-            if !matches!(limited.places.uncounted, Some(Uncounted::After(_))) {
+            if !matches!(limited.instance_slots.uncounted, Some(Uncounted::After(_))) {
                 continue;
             }
             let mut ids = IdStack::default();
@@ -340,7 +345,7 @@ impl FlowControl {
                 }
             }
             ids.sort();
-            limited.places.uncounted = Some(Uncounted::Among(ids));
+            limited.instance_slots.uncounted = Some(Uncounted::Among(ids));
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! Counts the answers without a token that may still arrive for turns whose leases have ended.
+//! Counts the responses without a token that may still arrive for turns whose leases have ended.
 //!
-//! Such an answer only names its instance, so it cannot be told from the answer to the present lease. But their number is known: if
-//! `n` late answers may arrive, one of any `n + 1` answers is not late.
+//! Such a response only names its instance, so it cannot be told from the response to the present lease. But their number is known: if
+//! `n` late responses may arrive, one of any `n + 1` responses is not late.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,24 +14,24 @@ use tokio::time::Instant;
 use crate::lease::Lease;
 use crate::{Item, StreamState};
 
-/// How long an answer is expected after the end of its worker's stream, or of the leadership that gave its lease.
+/// How long a response is expected after the end of its worker's stream, or of the leadership that gave its lease.
 pub(crate) const LATE_MAX: Duration = Duration::from_secs(600);
 
-/// How long an answer is expected while its worker's stream is open.
+/// How long a response is expected while its worker's stream is open.
 pub(crate) const CONNECTED_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// Maximum number of instances that are remembered. Beyond it, one late answer is expected for every instance.
+/// Maximum number of instances that are remembered. Beyond it, one late response is expected for every instance.
 pub(crate) const INSTANCES_MAX: usize = 4_096;
 
-/// Maximum number of answers that are expected for one instance. Each of them lets its turns run once more.
+/// Maximum number of responses that are expected for one instance. Each of them lets its turns run once more.
 pub(crate) const PER_INSTANCE_MAX: usize = 16;
 
-/// The late answers that one leader expects.
+/// The late responses that one leader expects.
 #[derive(Debug, Default)]
 pub(crate) struct LateResponses {
     expected: HashMap<InstanceKey, Vec<Expected>>,
     inherited: Option<Inherited>,
-    /// Until when an answer is expected for an instance that did not fit into `expected` or [`Inherited::reused`].
+    /// Until when a response is expected for an instance that did not fit into `expected` or [`Inherited::reused`].
     overflow: Option<Instant>,
 }
 
@@ -43,7 +43,7 @@ struct Expected {
     until: Instant,
 }
 
-/// The instances whose turns an earlier leader may have leased. One late answer is expected for each of them.
+/// The instances whose turns an earlier leader may have leased. One late response is expected for each of them.
 #[derive(Debug)]
 struct Inherited {
     /// They were created no later than this.
@@ -54,7 +54,7 @@ struct Inherited {
 }
 
 impl LateResponses {
-    /// Expects an answer for each instance that existed when the partition's time was `clock`.
+    /// Expects a response for each instance that existed when the partition's time was `clock`.
     pub(crate) fn inherit(&mut self, clock: Timestamp, now: Instant) {
         self.inherited = (clock > Timestamp::EPOCH).then(|| Inherited {
             created_by: clock,
@@ -75,17 +75,17 @@ impl LateResponses {
         }
     }
 
-    /// Follows the end of a lease. If it is that of a turn whose worker has not answered, the answer may arrive later.
+    /// Follows the end of a lease. If it is that of a turn whose worker has not responded, the response may arrive later.
     pub(crate) fn note_ended(&mut self, lease: &Lease) {
         if let Item::Turn(key) = &lease.item
-            && lease.owes_answer
+            && lease.owes_response
             && !lease.is_with_token_worker()
         {
             self.expect(key, lease.stream(), Instant::now());
         }
     }
 
-    /// Expects one more answer for an instance. `stream` is `None` if it has ended, or is not known.
+    /// Expects one more response for an instance. `stream` is `None` if it has ended, or is not known.
     pub(crate) fn expect(
         &mut self,
         key: &InstanceKey,
@@ -107,7 +107,7 @@ impl LateResponses {
         }
     }
 
-    /// Notes that a late answer has arrived. It may be any of them, so those remain that are expected for longest.
+    /// Notes that a late response has arrived. It may be any of them, so those remain that are expected for longest.
     pub(crate) fn note_arrival(&mut self, key: &InstanceKey) {
         let Some(expected) = self.expected.get_mut(key) else {
             return;
@@ -119,7 +119,7 @@ impl LateResponses {
         }
     }
 
-    /// Returns how many late answers may arrive for the id of an instance that was created at this time.
+    /// Returns how many late responses may arrive for the id of an instance that was created at this time.
     pub(crate) fn count(&self, key: &InstanceKey, created_at: Timestamp) -> usize {
         let is_inherited = |it: &Inherited| created_at <= it.created_by || it.reused.contains(key);
         let is_unrecorded =
@@ -127,7 +127,7 @@ impl LateResponses {
         self.expected.get(key).map_or(0, Vec::len) + usize::from(is_unrecorded)
     }
 
-    /// Forgets the answers that are overdue, and those of workers that have turned out to echo tokens. Must be called much more
+    /// Forgets the responses that are overdue, and those of workers that have turned out to echo tokens. Must be called much more
     /// often than [`LATE_MAX`].
     pub(crate) fn expire(&mut self, now: Instant) {
         self.inherited.take_if(|it| it.until <= now);

@@ -1,4 +1,4 @@
-//! The work that it takes to count the holders of places, during which no limited work begins.
+//! The work that it takes to count the holders of slots, during which no limited work begins.
 
 use std::collections::BTreeSet;
 
@@ -54,20 +54,20 @@ impl Index for OpenJobs {
     }
 }
 
-/// Returns a task queue in which each tenant has one place, and these instances have begun.
+/// Returns a task queue in which each tenant has one slot, and these instances have begun.
 fn with_sleepers(ids: &[&str]) -> (Limited, WorkerStream) {
     let mut limited = Limited::new(Limits::default(), instances(1));
     let stream = limited.fixture.stream(10, None);
     for id in ids {
         limited.create(&[id]);
         let lease = limited.claim_only(&stream, id);
-        limited.answer(lease, Vec::new());
+        limited.respond(lease, Vec::new());
     }
     (limited, stream)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_task_queue_for_other_work_reads_no_holder_and_frees_no_place() {
+async fn a_task_queue_for_other_work_reads_no_holder_and_frees_no_slot() {
     let (mut limited, stream) = with_sleepers(&["a:1", "b:1"]);
     limited.create(&["a:2"]);
     limited.begin_change("mail", Some(listing_other(WorkKind::Activity)));

@@ -1,4 +1,4 @@
-//! The places of instances and the holders of a concurrency, with a real limiter.
+//! The slots of instances and the holders of a concurrency, with a real limiter.
 
 use std::collections::BTreeMap;
 
@@ -227,8 +227,8 @@ impl Limited {
         assert_eq!(self.claim(stream, WorkKind::Orchestration), []);
     }
 
-    fn answer(&mut self, lease: LeaseId, actions: Vec<Action>) {
-        self.fixture.answer(lease, actions);
+    fn respond(&mut self, lease: LeaseId, actions: Vec<Action>) {
+        self.fixture.respond(lease, actions);
         self.settle();
     }
 
@@ -262,20 +262,20 @@ impl Limited {
         instance.map(|it| it.status)
     }
 
-    /// Returns the instances with a place, after checking that the figures agree.
+    /// Returns the instances with a slot, after checking that the stats agree.
     fn holders(&self) -> Vec<String> {
         let dispatcher = &self.fixture.dispatcher;
         let holders =
             report::holders(dispatcher, (HUB, &scope(), Need::Start), usize::MAX, HERE).instances;
-        let figures = report::queue_figures(dispatcher, None);
-        let counted: u64 = figures.values().map(|it| it.instances).sum();
+        let stats = report::queue_figures(dispatcher, None);
+        let counted: u64 = stats.values().map(|it| it.instances).sum();
         // A negative zero would be printed with its sign.
-        assert!(figures.values().all(|it| it.per_second.is_sign_positive()));
+        assert!(stats.values().all(|it| it.per_second.is_sign_positive()));
         assert_eq!(counted, holders.len() as u64);
         holders.iter().map(|(id, _)| id.to_string()).collect()
     }
 
-    /// Returns the instances that a survey finds in a deadlock.
+    /// Returns the instances that a scan finds in a deadlock.
     fn deadlocked(&self) -> Vec<String> {
         let dispatcher = &self.fixture.dispatcher;
         let stuck = StuckWork::find(
@@ -299,15 +299,15 @@ impl Limited {
     }
 }
 
-fn one_place() -> (Limited, WorkerStream) {
+fn one_slot() -> (Limited, WorkerStream) {
     let limited = Limited::new(instances(1), Limits::default());
     let stream = limited.fixture.stream(10, None);
     (limited, stream)
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
-    let (mut limited, slow) = one_place();
+async fn a_slot_lasts_through_a_suspension_a_change_and_a_takeover() {
+    let (mut limited, slow) = one_slot();
     limited.create(&["a", "b"]);
     limited.claim_only(&slow, "a");
     let (key, reason) = (Fixture::key("a"), None);
@@ -342,7 +342,7 @@ async fn a_place_lasts_through_a_suspension_a_change_and_a_takeover() {
 
 #[tokio::test(start_paused = true)]
 async fn the_reason_why_a_worker_gets_no_item_is_also_known_at_the_gate() {
-    let (mut limited, old) = one_place();
+    let (mut limited, old) = one_slot();
     let _new = limited.fixture.stream_with(Capabilities {
         extensions: Extensions {
             large_payloads: true,
@@ -374,8 +374,8 @@ async fn the_reason_why_a_worker_gets_no_item_is_also_known_at_the_gate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_held_first_turn_frees_its_place_and_needs_one_to_begin() {
-    let (mut limited, bad) = one_place();
+async fn a_held_first_turn_frees_its_slot_and_needs_one_to_begin() {
+    let (mut limited, bad) = one_slot();
     limited.create(&["a", "b"]);
     let lease = limited.claim_only(&bad, "a");
     let mut held = HeldItems(&mut limited.fixture.dispatcher);
@@ -386,7 +386,7 @@ async fn a_held_first_turn_frees_its_place_and_needs_one_to_begin() {
 
     let good = limited.fixture.stream(10, None);
     limited.claim_nothing(&good);
-    limited.answer(other, vec![complete()]);
+    limited.respond(other, vec![complete()]);
     limited.claim_only(&good, "a");
     assert_eq!(limited.holders(), ["a"]);
 }
@@ -403,7 +403,7 @@ async fn a_held_activity_returns_its_permit_and_its_rate_token() {
     limited.create(&["a"]);
     tokio::time::advance(Duration::from_secs(1)).await;
     let turn = limited.claim_only(&bad, "a");
-    limited.answer(turn, vec![activity("Ship")]);
+    limited.respond(turn, vec![activity("Ship")]);
     tokio::time::advance(Duration::from_secs(1)).await;
     let (lease, _) = limited.claim(&bad, WorkKind::Activity).remove(0);
     let mut held = HeldItems(&mut limited.fixture.dispatcher);
@@ -414,12 +414,12 @@ async fn a_held_activity_returns_its_permit_and_its_rate_token() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed() {
-    for (has_answered, holders) in [(false, &[][..]), (true, &["a"][..])] {
-        let (mut limited, stream) = one_place();
+async fn a_lost_first_turn_keeps_its_slot_only_if_its_response_may_be_committed() {
+    for (has_responded, holders) in [(false, &[][..]), (true, &["a"][..])] {
+        let (mut limited, stream) = one_slot();
         limited.create(&["a"]);
         let lease = limited.claim_only(&stream, "a");
-        if has_answered {
+        if has_responded {
             limited
                 .fixture
                 .dispatcher
@@ -436,7 +436,7 @@ async fn a_lost_first_turn_keeps_its_place_only_if_its_answer_may_be_committed()
             .leases
             .begin_turn(lease)
             .is_some();
-        assert_eq!(can_complete, has_answered);
+        assert_eq!(can_complete, has_responded);
     }
 }
 
@@ -460,7 +460,7 @@ async fn first_turns_that_keep_coming_back_go_behind_all_others() {
         limited.create(&["new1", "new2"]);
         for id in ["new1", "new2", "old1", "old2"] {
             let lease = limited.claim_only(&stream, id);
-            limited.answer(lease, vec![complete()]);
+            limited.respond(lease, vec![complete()]);
         }
     }
 }
@@ -494,11 +494,11 @@ async fn work_at_a_gate_is_pending_unless_a_limit_or_a_pause_applies_to_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lent_place_lets_one_waiting_child_begin_above_the_limit() {
-    let (mut limited, stream) = one_place();
+async fn a_lent_slot_lets_one_waiting_child_begin_above_the_limit() {
+    let (mut limited, stream) = one_slot();
     limited.create(&["a", "root"]);
     let lease = limited.claim_only(&stream, "a");
-    limited.answer(lease, Vec::new());
+    limited.respond(lease, Vec::new());
     limited.create_child("x");
     limited.create_child("y");
     for id in ["root", "y", "missing"] {
@@ -529,7 +529,7 @@ async fn only_waiting_children_ask_for_searches_and_ever_more_rarely() {
         }
         count
     }
-    let (mut limited, _stream) = one_place();
+    let (mut limited, _stream) = one_slot();
     limited.create(&["root"]);
     assert_eq!(count_searches(&mut limited).await, 0);
     limited.create_child("x");
@@ -541,7 +541,7 @@ async fn only_waiting_children_ask_for_searches_and_ever_more_rarely() {
 
 #[tokio::test(start_paused = true)]
 async fn children_need_attention_for_as_long_as_their_deadlock_lasts() {
-    let (mut limited, _stream) = one_place();
+    let (mut limited, _stream) = one_slot();
     limited.create(&["root"]);
     limited.create_child("x");
     limited.create_child("y");
@@ -593,7 +593,7 @@ async fn activities_that_outlive_their_instances_are_listed_first_until_they_end
     ] {
         limited.create(&[id]);
         let turn = limited.claim_only(&stream, id);
-        limited.answer(turn, actions);
+        limited.respond(turn, actions);
         if id == "completed" {
             limited
                 .fixture

@@ -1,4 +1,4 @@
-//! Random events around first turns. The holders of places must be those of a simple model, and never more than the limit.
+//! Random events around first turns. The holders of slots must be those of a simple model, and never more than the limit.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +17,12 @@ enum Step {
     Resume,
     Terminate,
     Claim,
-    Answer,
-    /// An answer arrives under any lease that there has ever been.
-    AnswerLate,
-    BeginAnswer,
+    Complete,
+    /// A response arrives under any lease that there has ever been.
+    CompleteLate,
+    BeginCompletion,
     Commit,
-    /// The caller of an answer goes away, while its command stays in the log.
+    /// The caller of a response goes away, while its command stays in the log.
     GiveUpWaiting,
     ApplyFromLog,
     Abandon,
@@ -37,14 +37,14 @@ enum Step {
 struct AtWorker {
     lease: LeaseId,
     stream: u64,
-    has_answered: bool,
+    has_responded: bool,
 }
 
 struct World {
     limited: Limited,
     streams: [WorkerStream; 2],
     at_workers: BTreeMap<String, AtWorker>,
-    /// Instances whose first turn was lost after its answer.
+    /// Instances whose first turn was lost after its response.
     in_doubt: BTreeSet<String>,
     leases: Vec<LeaseId>,
     committing: Vec<BegunTurn>,
@@ -102,11 +102,11 @@ impl World {
                     AtWorker {
                         lease,
                         stream,
-                        has_answered: false,
+                        has_responded: false,
                     },
                 );
             } else {
-                self.limited.answer(lease, vec![complete()]);
+                self.limited.respond(lease, vec![complete()]);
             }
         }
     }
@@ -119,10 +119,10 @@ impl World {
             .at_workers
             .iter()
             .filter(|(_, it)| it.stream == lost.state.id);
-        for (id, has_answered) in
-            Vec::from_iter(turns.map(|(id, it)| (id.clone(), it.has_answered)))
+        for (id, has_responded) in
+            Vec::from_iter(turns.map(|(id, it)| (id.clone(), it.has_responded)))
         {
-            if has_answered {
+            if has_responded {
                 self.at_workers.remove(&id);
                 self.in_doubt.insert(id);
             } else {
@@ -137,9 +137,9 @@ impl World {
         let (id, turn) = self.at_workers.iter_mut().nth(index)?;
         let (id, lease, fixture) = (id.clone(), turn.lease, &mut self.limited.fixture);
         match step {
-            Step::Answer => fixture.answer(lease, Vec::new()),
-            Step::BeginAnswer => {
-                turn.has_answered = true;
+            Step::Complete => fixture.respond(lease, Vec::new()),
+            Step::BeginCompletion => {
+                turn.has_responded = true;
                 self.committing
                     .extend(fixture.dispatcher.leases.begin_turn(lease));
             }
@@ -168,12 +168,12 @@ impl World {
             Step::Resume => self.limited.apply(Command::Resume { key, reason }),
             Step::Terminate => self.limited.terminate(id),
             Step::Claim => self.claim(pick % 2),
-            Step::Answer | Step::BeginAnswer | Step::Abandon | Step::AbandonAtOnce => {
+            Step::Complete | Step::BeginCompletion | Step::Abandon | Step::AbandonAtOnce => {
                 self.work(step, pick);
             }
-            Step::AnswerLate => {
+            Step::CompleteLate => {
                 if let Some(lease) = take(&mut self.leases, pick) {
-                    fixture.answer(lease, Vec::new());
+                    fixture.respond(lease, Vec::new());
                 }
             }
             Step::Commit => {
@@ -234,7 +234,7 @@ impl World {
         self.step(Step::EndDelays, 0);
         for _ in 0..4 * IDS.len() {
             self.step(Step::Claim, 0);
-            self.step(Step::Answer, 0);
+            self.step(Step::Complete, 0);
         }
     }
 }
@@ -245,8 +245,8 @@ fn any_step() -> impl Strategy<Value = Step> {
         Suspend,
         Resume,
         Terminate,
-        Answer,
-        AnswerLate,
+        Complete,
+        CompleteLate,
         Commit,
         ApplyFromLog,
         Abandon,
@@ -255,13 +255,20 @@ fn any_step() -> impl Strategy<Value = Step> {
         EndDelays,
         ChangeAnotherQueue,
     ];
-    let frequent = [Start, Claim, Claim, BeginAnswer, GiveUpWaiting, LoseStream];
+    let frequent = [
+        Start,
+        Claim,
+        Claim,
+        BeginCompletion,
+        GiveUpWaiting,
+        LoseStream,
+    ];
     proptest::sample::select([&rare[..], &frequent, &frequent].concat())
 }
 
 proptest! {
     #[test]
-    fn a_place_lasts_from_the_lease_of_the_first_turn_until_that_is_given_up_or_the_instance_ends(
+    fn a_slot_lasts_from_the_lease_of_the_first_turn_until_that_is_given_up_or_the_instance_ends(
         is_per_tenant in any::<bool>(),
         steps in proptest::collection::vec((any_step(), 0..60_usize), 1..120),
     ) {
@@ -277,6 +284,6 @@ proptest! {
         }
         world.calm_down();
         let waits = IDS.iter().any(|id| world.is_pending(id));
-        prop_assert!(!waits || world.expected_holders().len() == LIMIT, "a place is lost");
+        prop_assert!(!waits || world.expected_holders().len() == LIMIT, "a slot is lost");
     }
 }
