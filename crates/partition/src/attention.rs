@@ -6,13 +6,12 @@
 //!   dispatcher: held and rejected items, long leases, classes without a worker ─────┘
 //! ```
 //!
-//! All work that grows with the number of instances is done in pages, between which commands get the partition's lock.
+//! All work that grows with the number of instances is done in pages, between which commands get the partition's lock. The
+//! requests and the job that read those pages are in [`crate::diagnostics`].
 
-mod counts;
 mod entity_waits;
-pub(crate) mod job;
 mod scan;
-mod search;
+pub(crate) mod scanner;
 mod symptoms;
 
 use std::collections::BTreeMap;
@@ -23,14 +22,15 @@ use longhaul_dispatch::Dispatcher;
 use longhaul_engine::attention::Summary;
 use longhaul_limiter::HubQueues;
 use longhaul_types::{HubId, Timestamp};
+use longhaul_waiting::Definitions;
 use tokio::time::Instant;
 
-use self::scan::AttentionScan;
+pub(crate) use self::scan::AttentionScan;
+use self::scan::FlagInputs;
 pub(crate) use self::symptoms::Symptoms;
-use crate::task_queues::Definitions;
 
 /// Pause between two pages.
-const PAGE_PAUSE: Duration = Duration::from_millis(1);
+pub(crate) const PAGE_PAUSE: Duration = Duration::from_millis(1);
 
 /// After a page of marked instances, the leader pauses for this multiple of the time for which the page has held the lock.
 const PAUSE_FACTOR: u32 = 9;
@@ -97,25 +97,35 @@ impl AttentionScans {
         (self.last, self.running) = (None, None);
     }
 
+    /// Returns whether the shared survey has begun and has pages left.
+    pub(crate) fn is_running(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Records that the histories from before this leadership have been examined.
+    pub(crate) fn note_examined(&mut self) {
+        self.has_examined = true;
+    }
+
     fn elected_at(&self, now: Timestamp) -> Timestamp {
         now - self.led_since.elapsed()
     }
 
     /// Returns the last result if it has not expired, or is newer than the request.
-    fn current(&self, asked_at: Instant) -> Option<Arc<Summary>> {
+    pub(crate) fn current(&self, asked_at: Instant) -> Option<Arc<Summary>> {
         let last = self.last.as_ref()?;
         (asked_at < last.at + last.reused_for).then(|| last.summary.clone())
     }
 
     /// Returns the last result if it has only just expired. Callers that poll then never wait for a long survey, and a caller
     /// that comes after a pause gets no outdated count.
-    fn recent(&self) -> Option<Arc<Summary>> {
+    pub(crate) fn recent(&self) -> Option<Arc<Summary>> {
         let last = self.last.as_ref()?;
         (last.at.elapsed() < last.reused_for * 3 / 2).then(|| last.summary.clone())
     }
 
     /// Returns the instances that the running survey has counted so far.
-    fn so_far(&self) -> Option<Arc<Summary>> {
+    pub(crate) fn so_far(&self) -> Option<Arc<Summary>> {
         let (_, summary, _) = self.running.as_ref()?;
         Some(Arc::new(Summary {
             is_partial: true,
@@ -143,6 +153,24 @@ impl LeaderView<'_> {
     /// Returns whether the leader still reads work or symptoms. A scan can end or begin the latter, because it changes their room.
     pub(crate) fn is_reading(&self) -> bool {
         self.is_reading_work || (self.symptoms.has_spare_room() && self.has_unread_marks)
+    }
+
+    pub(crate) fn flag_inputs(&self) -> FlagInputs<'_> {
+        FlagInputs {
+            symptoms: self.symptoms,
+            dispatcher: self.dispatcher,
+        }
+    }
+
+    /// Returns whether the leader has known all flags from the beginning of a survey until now.
+    pub(crate) fn is_complete(&self, survey: &AttentionScan) -> bool {
+        survey.is_of(self.generation_of_flags(survey.hub()))
+    }
+
+    /// Returns whether the selector of a survey is outdated for this leader.
+    pub(crate) fn is_outdated(&self, survey: &AttentionScan) -> bool {
+        let changes = &self.attention_scans.pauses_changed;
+        survey.is_outdated(survey.hub().and_then(|hub| changes.get(&hub).copied()))
     }
 
     /// Returns whether some instances may lack their symptoms.

@@ -14,11 +14,13 @@
 //! repetition takes effect, because an event that arrives twice does less harm than one that is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::requests::{Call, RecentRequests};
 use longhaul_engine::{Command, Reply, RequestId, Tables};
+use longhaul_replication::Group;
 use longhaul_types::Timestamp;
 use parking_lot::Mutex;
 
@@ -147,20 +149,41 @@ fn nothing() -> Command {
 pub(crate) struct ClientCalls {
     shared: Arc<Shared>,
     queue: Arc<CommandQueue>,
+    /// Only to learn of a full disk.
+    group: Group,
     calls: Calls,
 }
 
 impl ClientCalls {
-    pub(crate) fn new(shared: Arc<Shared>, queue: Arc<CommandQueue>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, queue: Arc<CommandQueue>, group: Group) -> Self {
         Self {
             shared,
             queue,
+            group,
             calls: Calls::default(),
         }
     }
 
+    /// Submits a command like [`Self::submit`], but does not wait for free space on a full disk.
+    pub(crate) async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
+        let full = |dir: &Path, waits| ProposeError::DiskFull {
+            dir: dir.display().to_string().into(),
+            waits,
+        };
+        if let Some(dir) = self.group.full_disk()
+            && self.group.leadership().borrow().is_leader
+        {
+            return Err(full(dir, false));
+        }
+        tokio::select! {
+            biased;
+            outcome = self.submit(command) => outcome,
+            dir = self.group.until_disk_is_full() => Err(full(dir, true)),
+        }
+    }
+
     /// Proposes a command. If it repeats a call that has taken effect, returns the reply to that call instead.
-    pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
+    async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
         let named = match &command {
             Command::Once { request, command } => {
                 let purges = matches!(**command, Command::Purge { .. });

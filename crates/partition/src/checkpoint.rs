@@ -25,7 +25,7 @@ use longhaul_storage::{PartitionTables, RowsView};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::Instant;
 
-use crate::core::{Core, Shared};
+use crate::core::{Core, Shared, SharedMut};
 use crate::errors::ReadError;
 use crate::leader::Notifications;
 
@@ -37,7 +37,7 @@ const UPKEEP_PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// The limits and the progress of a replica's checkpoints.
 pub(crate) struct Checkpoints {
-    shared: Arc<Shared>,
+    shared: SharedMut,
     /// See [`crate::Config::unwritten_bytes_max`].
     unwritten_bytes_max: AtomicU64,
     /// At least [`crate::Config::durable_checkpoint_bytes`].
@@ -51,7 +51,7 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(shared: SharedMut) -> Self {
         let config = &shared.node.config;
         Self {
             unwritten_bytes_max: config.unwritten_bytes_max.into(),
@@ -205,7 +205,7 @@ impl Frozen {
     /// way.
     fn unless_replaced(
         &self,
-        shared: &Shared,
+        shared: &SharedMut,
         outcome: Result<(), TableFault>,
     ) -> Result<(), TableFault> {
         match outcome {
@@ -283,12 +283,28 @@ pub(crate) async fn run(
     }
 }
 
+/// Waits until no other checkpoint is being written, and freezes the changes so far.
+async fn freeze(checkpoints: &Checkpoints) -> Frozen {
+    let shared = &checkpoints.shared;
+    loop {
+        // Created before the check, so that the end of a checkpoint is not missed.
+        let written = checkpoints.written.notified();
+        {
+            let mut core = shared.lock();
+            if !core.tables.is_checkpointing() {
+                return Frozen::of(shared, &mut core);
+            }
+        }
+        written.await;
+    }
+}
+
 /// Writes the changes so far. The caller must hold [`Checkpoints::one_at_a_time`].
 async fn write(
     checkpoints: &Arc<Checkpoints>,
     group: &Group,
 ) -> Result<Result<(), TableFault>, Stopped> {
-    let frozen = relief::freeze(checkpoints).await;
+    let frozen = freeze(checkpoints).await;
     if let Some(index) = frozen.index {
         group.flush_log(index).await?;
     }

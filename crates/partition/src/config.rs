@@ -7,6 +7,9 @@ use longhaul_engine::FeatureLevel;
 use longhaul_replication::BlockingThread;
 use longhaul_types::limits;
 
+/// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
+pub(crate) const DELETION_BATCH_MAX: usize = 256;
+
 /// Settings of the partition runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {

@@ -1,10 +1,14 @@
 //! The state of a replica: its tables, its time, and the state of its leader. Background jobs keep theirs in their own modules.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use longhaul_dispatch::{Claimable, DispatchStats, Dispatcher, LeaderTerm, ReadyCounts, report};
+use longhaul_dispatch::{
+    Claimable, DispatchStats, Dispatcher, LeaderTerm, OverdueClass, ReadyCounts, report,
+};
+use longhaul_engine::seal::Seal;
 use longhaul_engine::{Now, TableFault, Tables};
 use longhaul_storage::{PartitionTables, Rows};
 use longhaul_types::{HashRange, HubId, PartitionId, PartitionMap, Timestamp};
@@ -16,6 +20,7 @@ use crate::leader::{EarlierLeases, Leader, Notifications, WaitingLimits};
 use crate::node_context::NodeContext;
 use crate::rate::Rate;
 use crate::time::{PartitionTime, Reading};
+use crate::waiters::Waiters;
 use crate::wakers::Wakers;
 
 pub(crate) struct Core {
@@ -41,7 +46,7 @@ impl Core {
     }
 }
 
-/// The state that the tasks of one replica share.
+/// The state that the tasks of one replica share. Only a [`SharedMut`] can lock its whole [`Core`].
 pub(crate) struct Shared {
     pub(crate) id: PartitionId,
     pub(crate) node: Arc<NodeContext>,
@@ -59,9 +64,65 @@ pub(crate) struct Shared {
     wakers: Wakers,
 }
 
-impl Shared {
+/// [`Shared`], with the right to lock and change the whole [`Core`]. It is for the code that proposes and applies entries, writes
+/// checkpoints, splits the tables, and begins and ends leaderships. It cannot be obtained from a [`Shared`].
+#[derive(Clone)]
+pub(crate) struct SharedMut(Arc<Shared>);
+
+impl SharedMut {
     /// Creates the state of a replica whose log has `log_bytes` bytes.
     pub(crate) fn new(
+        id: PartitionId,
+        node: Arc<NodeContext>,
+        tables: PartitionTables,
+        log_bytes: u64,
+        wakers: Wakers,
+    ) -> Self {
+        Self(Arc::new(Shared::new(id, node, tables, log_bytes, wakers)))
+    }
+
+    /// Takes the partition's lock. A caller that offers work must call [`Leader::end_access`] before it releases the lock, and
+    /// [`Shared::wake`] afterward.
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
+        self.0.core.lock()
+    }
+
+    /// Returns the same state without the right to lock the whole [`Core`].
+    pub(crate) fn restricted(&self) -> &Arc<Shared> {
+        &self.0
+    }
+}
+
+impl Deref for SharedMut {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
+/// Holds the partition's lock for reading. Releasing it wakes nothing.
+pub(crate) struct ReadGuard<'a>(MutexGuard<'a, Core>);
+
+impl ReadGuard<'_> {
+    pub(crate) fn tables(&self) -> &PartitionTables {
+        &self.0.tables
+    }
+
+    /// Returns the leader's state if this replica leads.
+    pub(crate) fn leader(&self) -> Option<&Leader> {
+        self.0.leader.as_ref()
+    }
+
+    /// Returns both. The tables are mutable because a read may load a record.
+    pub(crate) fn parts(&mut self) -> (&mut PartitionTables, Option<&Leader>) {
+        let Core { tables, leader, .. } = &mut *self.0;
+        (tables, leader.as_ref())
+    }
+}
+
+impl Shared {
+    fn new(
         id: PartitionId,
         node: Arc<NodeContext>,
         mut tables: PartitionTables,
@@ -100,8 +161,22 @@ impl Shared {
         MutexGuard::map(self.core.lock(), |core| &mut core.tables)
     }
 
-    /// Takes the partition's lock, for code that needs more than [`Self::tables`] or [`Self::with_leader`] give it. A caller that
-    /// offers work must call [`Leader::end_access`] before it releases the lock, and [`Self::wake`] afterward.
+    /// Takes the partition's lock, to read the tables and the leader's state together.
+    pub(crate) fn read(&self) -> ReadGuard<'_> {
+        ReadGuard(self.core.lock())
+    }
+
+    /// Runs `act` on the tables and, if this replica leads, on its term and its waiting callers. Wakes nothing.
+    pub(crate) fn with_waiters<R>(
+        &self,
+        act: impl FnOnce(&mut PartitionTables, Option<(u64, &mut Waiters)>) -> R,
+    ) -> R {
+        let Core { tables, leader, .. } = &mut *self.core.lock();
+        act(tables, leader.as_mut().map(|it| (it.term, &mut it.waiters)))
+    }
+
+    /// Does the same as [`SharedMut::lock`].
+    #[cfg(test)]
     pub(crate) fn lock(&self) -> MutexGuard<'_, Core> {
         self.core.lock()
     }
@@ -265,6 +340,33 @@ impl Shared {
     /// Wakes the streams and tasks for which there is something to do. Must be called without the partition's lock.
     pub(crate) fn wake(&self, notifications: Notifications) {
         self.wakers.wake(notifications);
+    }
+
+    /// Replaces the leader's state with one that leases nothing, if `is_superseded` says so. Returns whether it did.
+    pub(crate) fn yield_if(&self, is_superseded: impl FnOnce(&Leader) -> bool) -> bool {
+        let mut notifications = Notifications::default();
+        let outcome = {
+            let mut core = self.core.lock();
+            if !core.leader.as_ref().is_some_and(is_superseded) {
+                return false;
+            }
+            self.restart_leadership(&mut core, |_| EarlierLeases::Yielded, &mut notifications)
+        };
+        self.wake(notifications);
+        if let Err(fault) = outcome {
+            self.report(fault);
+        }
+        true
+    }
+
+    /// Returns [`report::overdue_classes`], or none while this replica hands out no work.
+    pub(crate) fn overdue_classes(&self) -> Vec<OverdueClass> {
+        let now = self.now().at;
+        let overdue = self.with_leader(|leader, tables, _| {
+            let is_held = tables.partition().seal != Seal::Open || leader.is_superseded();
+            Ok((!is_held).then(|| report::overdue_classes(&leader.dispatcher, now)))
+        });
+        overdue.flatten().unwrap_or_default()
     }
 
     /// Wakes `factor` streams for each queued item. Returns whether more may be waiting.

@@ -11,12 +11,10 @@ use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_replication::{ForcedCheckpoint, MachineFault};
 use longhaul_types::HubId;
 
+use crate::config::DELETION_BATCH_MAX;
 use crate::core::Shared;
 use crate::errors::ProposeError;
 use crate::partition::Partition;
-
-/// Maximum number of instances that one command deletes. It is so small that other commands hardly wait.
-pub(crate) const BATCH_MAX: usize = 256;
 
 impl Partition {
     /// Proposes a command like [`Partition::propose`]. If it purges more than one command should, the first targets are purged in
@@ -28,7 +26,7 @@ impl Partition {
         let (mut deleted, mut skipped) = (0, 0);
         while let Some(targets) = purge_targets(&mut command).filter(|it| it.len() > 1) {
             let keys = Vec::from_iter(targets.iter().map(|it| it.key.clone()));
-            let reads_payloads = self.purge_reads_payloads(keys[0].hub);
+            let reads_payloads = self.diagnostics().purge_reads_payloads(keys[0].hub);
             let len = self
                 .diagnostics()
                 .read_local_snapshot(move |it| it.deletion_batch_len(keys, reads_payloads));
@@ -53,10 +51,6 @@ impl Partition {
         })
     }
 
-    pub(crate) fn purge_reads_payloads(&self, hub: HubId) -> bool {
-        self.shared.tables().purge_reads_payloads(hub)
-    }
-
     /// Deletes all instances and entities of a task hub in this partition, a few at a time.
     ///
     /// # Errors
@@ -66,10 +60,10 @@ impl Partition {
         loop {
             let after = cursor.take();
             let batch = self.diagnostics().read_snapshot(move |snapshot| {
-                let mut keys = snapshot.keys(hub, after.as_ref(), BATCH_MAX)?;
+                let mut keys = snapshot.keys(hub, after.as_ref(), DELETION_BATCH_MAX)?;
                 if keys.is_empty() && after.is_some() {
                     // Messages in transit may have created records behind the cursor.
-                    keys = snapshot.keys(hub, None, BATCH_MAX)?;
+                    keys = snapshot.keys(hub, None, DELETION_BATCH_MAX)?;
                 }
                 keys.truncate(snapshot.deletion_batch_len(keys.iter().cloned(), true)?);
                 Ok(keys)

@@ -1,5 +1,8 @@
 //! Queries, inspections and statistics of a replica. They reach it only through [`Diagnostics`], which cannot propose commands.
 
+mod attention_counts;
+pub(crate) mod attention_job;
+mod attention_search;
 mod handle;
 mod inspection;
 mod queries;

@@ -7,9 +7,7 @@ use longhaul_engine::batch::{
 };
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteBatch;
-use longhaul_engine::turn::{Action, TurnResponse};
 use longhaul_engine::{Command, InstanceKey};
-use longhaul_types::InstanceId;
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
@@ -146,27 +144,5 @@ impl Partition {
             .shared
             .with_dispatcher(|it| it.has_held_signal(key) || it.batch_failed(key) >= failures_max);
         is_hopeless == Some(true)
-    }
-}
-
-/// Logs the signals of a turn whose target is no valid id of an entity. They are dropped, and no entity can keep that.
-pub(crate) fn warn_of_invalid_targets(sender: &InstanceKey, answer: &TurnResponse) {
-    let mut invalid = answer.actions.iter().filter_map(|it| match &it.action {
-        Action::EntityOperation(signal) if !signal.call => Some((
-            &signal.operation,
-            InstanceId::parse_entity(&signal.target).err()?,
-        )),
-        _ => None,
-    });
-    if let Some((operation, reason)) = invalid.next() {
-        let signals = 1 + invalid.count();
-        tracing::warn!(
-            hub = sender.hub.0,
-            instance = %sender.id,
-            operation,
-            signals,
-            %reason,
-            "an orchestration has signalled an invalid id, so the signal is dropped",
-        );
     }
 }

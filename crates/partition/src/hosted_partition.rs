@@ -6,7 +6,7 @@ use std::sync::Arc;
 use longhaul_dispatch::claims::LeasesRequest;
 use longhaul_dispatch::{
     AbandonDelay, ClaimRequest, Claimed, Class, Dispatcher, HostedPartition, LeaseId, OverdueClass,
-    ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind, report,
+    ReadyCounts, Served, Share, StreamLease, StreamState, Takeover, WorkKind,
 };
 use longhaul_engine::Tables;
 use longhaul_engine::seal::Seal;
@@ -36,12 +36,7 @@ impl HostedPartition for Partition {
     }
 
     fn overdue_classes(&self) -> Vec<OverdueClass> {
-        let now = self.shared.now().at;
-        let overdue = self.shared.with_leader(|leader, tables, _| {
-            let is_held = tables.partition().seal != Seal::Open || leader.is_superseded();
-            Ok((!is_held).then(|| report::overdue_classes(&leader.dispatcher, now)))
-        });
-        overdue.flatten().unwrap_or_default()
+        self.shared.overdue_classes()
     }
 
     fn claim(

@@ -1,24 +1,24 @@
 //! Background tasks of a replica. Most of them have work only while the replica leads.
 
-use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{BoxFuture, join_all};
-use longhaul_dispatch::{HostedPartition as _, Reminder};
+use futures::future::join_all;
+use longhaul_dispatch::Reminder;
 use longhaul_replication::Leadership;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
 use crate::checkpoint;
 use crate::command_queue::CommandQueue;
-use crate::core::Shared;
-use crate::leader::Notifications;
+use crate::core::{Shared, SharedMut};
+use crate::diagnostics::attention_job;
+use crate::leadership::LeadershipJob;
 use crate::outbox::{OutboxJob, OutboxTransport};
-use crate::partition::{OVERDUE_INTERVAL, Partition};
+use crate::partition::Partition;
+use crate::task_queues::job::TaskQueueJob;
 use crate::wakers::Signals;
-use crate::{attention, built_in, preparation, proposer, split, task_queues};
+use crate::{built_in, lease_checks, proposer, split};
 
 /// Maximum number of durable timers in one command.
 const TIMERS_PER_COMMAND_MAX: usize = 256;
@@ -38,6 +38,8 @@ const LAST_COMMANDS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The background tasks of one replica.
 pub(crate) struct Jobs {
+    /// Ends the leadership after the tasks have ended.
+    shared: SharedMut,
     /// Ends when the queue is closed and all proposed commands have an outcome.
     proposer: JoinHandle<()>,
     /// Ends between two checkpoints, after `end_checkpoints` was set to true.
@@ -60,6 +62,7 @@ impl Jobs {
     /// Starts the tasks of a replica. They update `leadership` after they have followed a change of leaders.
     pub(crate) fn spawn(
         partition: &Partition,
+        shared_mut: SharedMut,
         leadership: watch::Sender<Leadership>,
         signals: Signals,
         proposer: u64,
@@ -74,33 +77,40 @@ impl Jobs {
             changed: signals.outbox,
         };
         let (checkpoints, group) = (&handles.checkpoints, &handles.group);
+        let leadership = LeadershipJob {
+            shared: shared_mut.clone(),
+            group: group.clone(),
+            checkpoints: checkpoints.clone(),
+            hosted: Box::new(partition.clone()),
+            tell: leadership,
+            replaced: signals.replaced_leader,
+        };
+        let task_queues = TaskQueueJob {
+            shared: shared.clone(),
+            queue: handles.queue.clone(),
+            diagnostics: handles.diagnostics.clone(),
+            changed: signals.task_queues,
+        };
         let (end_checkpoints, checkpoints_end) = watch::channel(false);
         let others = vec![
-            tokio::spawn(follow_leadership(
-                partition.clone(),
-                leadership,
-                signals.replaced_leader,
-            )),
+            tokio::spawn(leadership.run()),
             tokio::spawn(read_waiting_work(shared.clone(), signals.reading)),
             tokio::spawn(run_timers(
                 shared.clone(),
                 handles.queue.clone(),
                 signals.timers,
             )),
-            tokio::spawn(check_leases(partition.clone())),
+            tokio::spawn(lease_checks::run(shared.clone())),
             tokio::spawn(remind_streams(shared.clone(), signals.reminder)),
-            tokio::spawn(attention::job::run(handles.diagnostics.clone())),
+            tokio::spawn(attention_job::run(handles.diagnostics.clone())),
             tokio::spawn(outbox.run()),
-            tokio::spawn(task_queues::job::run(
-                partition.clone(),
-                signals.task_queues,
-            )),
+            tokio::spawn(task_queues.run()),
             tokio::spawn(split::run(handles.splitter.clone())),
         ];
         Self {
             proposer: tokio::spawn(proposer::run(
                 proposer,
-                shared.clone(),
+                shared_mut.clone(),
                 handles.queue.clone(),
                 checkpoints.clone(),
                 group.clone(),
@@ -112,12 +122,13 @@ impl Jobs {
             )),
             end_checkpoints,
             others,
+            shared: shared_mut,
         }
     }
 
     /// Rejects new commands, waits for those in progress, and stops the replica.
     pub(crate) async fn stop(self, partition: &Partition, last: LastCheckpoint) {
-        let Partition { shared, handles } = partition;
+        let (shared, handles) = (self.shared, &partition.handles);
         handles.queue.close();
         let mut proposer = self.proposer;
         let proposed = tokio::time::timeout(LAST_COMMANDS_TIMEOUT, &mut proposer).await;
@@ -146,7 +157,7 @@ impl Jobs {
             (core.leader.take(), std::mem::take(&mut core.calls))
         };
         if let Some(leader) = leader {
-            partition.shared.end_leadership(leader);
+            shared.end_leadership(leader);
         }
         drop(calls);
         split::give_up(&handles.splitter).await;
@@ -156,72 +167,6 @@ impl Jobs {
 /// Wakes further streams for items that those woken first have not taken.
 async fn remind_streams(shared: Arc<Shared>, reminder: Arc<Reminder>) {
     reminder.run(|factor| shared.wake_more(factor)).await;
-}
-
-/// Builds the leader's state when leadership begins and the partition is prepared, and drops it when leadership ends.
-async fn follow_leadership(
-    partition: Partition,
-    tell: watch::Sender<Leadership>,
-    replaced: Arc<Notify>,
-) {
-    let shared = &partition.shared;
-    let mut leadership = partition.group().leadership();
-    // Ends when the leases of earlier leaders are known.
-    let mut taking_over: BoxFuture<'_, ()> = pending().boxed();
-    loop {
-        let mut now = *leadership.borrow_and_update();
-        let mut preparing: BoxFuture<'_, ()> = pending().boxed();
-        let mut notifications = Notifications::default();
-        let outcome = {
-            let mut core = shared.lock();
-            if let Some(over) = core
-                .leader
-                .take_if(|it| !now.is_leader || it.term != now.term)
-            {
-                taking_over = pending().boxed();
-                shared.end_leadership(over);
-            }
-            if !now.is_leader || core.leader.is_some() {
-                Ok(())
-            } else if preparation::is_complete(&core.tables) {
-                taking_over = partition.offer_withheld().boxed();
-                let earlier = shared.earlier_leases();
-                shared.begin_leadership(&mut core, now.term, earlier, &mut notifications)
-            } else {
-                preparing = preparation::run(
-                    shared,
-                    partition.group(),
-                    &partition.handles.checkpoints,
-                    now.term,
-                )
-                .boxed();
-                // Callers wait as they do during an election.
-                (now.leader, now.is_leader) = (None, false);
-                Ok(())
-            }
-        };
-        if let Err(fault) = outcome {
-            shared.report(fault);
-            return;
-        }
-        shared.wake(notifications);
-        if now.is_leader && !tell.borrow().is_leader {
-            tracing::debug!(partition = %shared.id, term = now.term, "leading");
-        }
-        tell.send_if_modified(|told| std::mem::replace(told, now) != now);
-        loop {
-            tokio::select! {
-                biased;
-                () = replaced.notified() => taking_over = partition.offer_withheld().boxed(),
-                changed = leadership.changed() => match changed {
-                    Ok(()) => break,
-                    Err(_) => return,
-                },
-                () = &mut preparing => break,
-                () = &mut taking_over => taking_over = pending().boxed(),
-            }
-        }
-    }
 }
 
 /// Reads the work from before a leadership, and the rows of the index that commands and claims have left to read.
@@ -298,23 +243,5 @@ async fn run_timers(shared: Arc<Shared>, queue: Arc<CommandQueue>, changed: Arc<
                 Ok(())
             });
         }
-    }
-}
-
-async fn check_leases(partition: Partition) {
-    loop {
-        tokio::time::sleep(OVERDUE_INTERVAL).await;
-        partition.check_leases();
-        if !partition.overdue_classes().is_empty()
-            && let Some(worker_streams) = partition.shared.node.worker_streams.upgrade()
-        {
-            worker_streams.request_idle_check();
-        }
-        // Leases, delays and task queues also change without a log entry.
-        partition.shared.with_leader(|leader, _, _| {
-            leader.count_memory();
-            Ok(())
-        });
-        partition.shared.command_rate.update(OVERDUE_INTERVAL);
     }
 }

@@ -2,10 +2,12 @@
 //! work.
 
 mod alarms;
+mod index_state;
 mod indexed;
 mod memory;
 mod rebuild;
 mod task_queues;
+mod timer_clock;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,18 +24,15 @@ use longhaul_engine::{
     dispatch,
 };
 use longhaul_types::{HubId, PartitionId, Timestamp};
+use longhaul_waiting::Definitions;
 
-use self::indexed::Indexed;
-pub(crate) use self::indexed::WaitingLimits;
+pub(crate) use self::index_state::WaitingLimits;
+use self::index_state::{Indexed, SET_BACK_MIN};
 use crate::attention::{AttentionScans, Symptoms};
+use crate::limiters::Limiters;
 use crate::memory::Share;
-use crate::task_queues::Definitions;
-use crate::task_queues::limiters::Limiters;
 use crate::timers::{Alarm, By, Timers};
 use crate::waiters::Waiters;
-
-/// If a clock is set back by more than this, it was wrong before.
-const SET_BACK_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Leader {
@@ -331,7 +330,7 @@ impl Leader {
         fire_at: Timestamp,
         notifications: &mut Notifications,
     ) -> Result<(), TableFault> {
-        let (by, due) = if alarms::uses_partition_time(tables, &timer.key, self.now())? {
+        let (by, due) = if timer_clock::uses_partition_time(tables, &timer.key, self.now())? {
             (By::PartitionTime, fire_at)
         } else {
             (By::RealTime, fire_at + self.ahead)

@@ -34,10 +34,15 @@ mod errors;
 pub mod fuzzing;
 mod hold_policy;
 mod hosted_partition;
+mod hub_clocks;
 mod jobs;
 mod known_map;
+mod known_queues;
 mod leader;
+mod leadership;
+mod lease_checks;
 mod leases;
+mod limiters;
 mod machine;
 mod memory;
 mod node_context;
@@ -75,15 +80,18 @@ pub use diagnostics::{
 };
 pub use errors::{ProposeError, ReadError};
 pub use hold_policy::HoldPolicy;
+pub use hub_clocks::{
+    AdvanceError, ClockRequest, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,
+};
+pub use known_queues::{LimiterTransport, TaskQueues, limiter_hash};
 pub use leases::{ActivityLease, BatchLease, TurnLease};
+pub use limiters::LimiterStats;
 pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances, Running};
+pub use longhaul_waiting::Definitions;
 pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
 pub use partition::{ActivityResult, CommittedHistory, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use retention::{IsSelected, Keeper};
-pub use task_queues::{Definitions, LimiterStats, LimiterTransport, TaskQueues, limiter_hash};
-pub use time_skipping::{
-    AdvanceError, ClockRequest, ClockStatus, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,
-};
+pub use time_skipping::ClockStatus;
 pub use waiters::WaitFor;

@@ -18,7 +18,7 @@ use longhaul_storage::records::decode_batch;
 use longhaul_types::PartitionId;
 
 use crate::checkpoint::{Checkpoints, Frozen, relief};
-use crate::core::{Core, Shared};
+use crate::core::{Core, SharedMut};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
 use crate::split::{self, Splitter};
@@ -26,7 +26,7 @@ use crate::transfer::storage_position;
 use crate::{deletion, transfer};
 
 pub(crate) struct PartitionMachine {
-    shared: Arc<Shared>,
+    shared: SharedMut,
     log: GroupLog,
     /// Identifies the batches that this process has proposed.
     proposer: u64,
@@ -53,7 +53,7 @@ struct ApplyMetrics {
 impl PartitionMachine {
     /// Creates the state machine of the replica that has this log.
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        shared: SharedMut,
         log: GroupLog,
         proposer: u64,
         checkpoints: Arc<Checkpoints>,
@@ -137,7 +137,10 @@ impl Machine for PartitionMachine {
     fn prefetch(&mut self, commands: &Bytes) -> Result<Option<ForcedCheckpoint>, MachineFault> {
         let batch = decode_batch(commands.clone()).map_err(MachineFault::new)?;
         let batch = self.decoded.insert(batch);
-        Ok(deletion::prefetch(&self.shared, &batch.commands))
+        Ok(deletion::prefetch(
+            self.shared.restricted(),
+            &batch.commands,
+        ))
     }
 
     fn apply(&mut self, position: Position, commands: Bytes) -> Result<(), MachineFault> {

@@ -11,10 +11,10 @@ use parking_lot::Mutex;
 use crate::clock::{Clock, Randomness};
 use crate::config::Config;
 use crate::hold_policy::CodeMismatches;
+use crate::hub_clocks::TimeSkipping;
 use crate::known_map::KnownMap;
+use crate::known_queues::TaskQueues;
 use crate::memory::Budget;
-use crate::task_queues::TaskQueues;
-use crate::time_skipping::TimeSkipping;
 
 /// Everything that a replica uses of its node.
 pub(crate) struct NodeContext {

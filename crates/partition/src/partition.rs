@@ -1,12 +1,10 @@
 //! The interface of a partition for the rest of the node.
 
-use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use longhaul_dispatch::{
-    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, HeldItems, LeaseId, PartialTooLarge, WorkKind,
+    AbandonDelay, ActivityOut, BegunTurn, Dispatcher, LeaseId, PartialTooLarge, WorkKind,
 };
 use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
@@ -14,11 +12,11 @@ use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
-use longhaul_engine::turn::{TurnResponse, decide, fail};
+use longhaul_engine::turn::{Action, TurnResponse, decide, fail};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Tables};
 use longhaul_replication::{Group, Leadership};
 use longhaul_storage::Store;
-use longhaul_types::{ExecutionId, HubId, PartitionId, Timestamp};
+use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
@@ -33,6 +31,7 @@ use crate::errors::{ProposeError, ReadError};
 use crate::leases::{ActivityLease, TurnLease};
 use crate::memory::FullBudget;
 use crate::outbox::OutboxPause;
+use crate::retention::Purger;
 use crate::retention::progress::Progress;
 use crate::split::Splitter;
 use crate::waiters::WaitFor;
@@ -91,21 +90,8 @@ impl Partition {
     ///
     /// # Errors
     /// [`ProposeError`] says whether the command may have had an effect.
-    pub async fn propose(&self, command: Command) -> Result<Reply, ProposeError> {
-        let full = |dir: &Path, waits| ProposeError::DiskFull {
-            dir: dir.display().to_string().into(),
-            waits,
-        };
-        if let Some(dir) = self.group().full_disk()
-            && self.group().leadership().borrow().is_leader
-        {
-            return Err(full(dir, false));
-        }
-        tokio::select! {
-            biased;
-            outcome = self.handles.client_calls.submit(command) => outcome,
-            dir = self.group().until_disk_is_full() => Err(full(dir, true)),
-        }
+    pub fn propose(&self, command: Command) -> impl Future<Output = Result<Reply, ProposeError>> {
+        self.handles.client_calls.propose(command)
     }
 
     /// Proposes a command and waits until it has been applied here, however long that takes.
@@ -117,6 +103,15 @@ impl Partition {
     #[must_use]
     pub fn diagnostics(&self) -> &Diagnostics {
         &self.handles.diagnostics
+    }
+
+    pub(crate) fn purger(&self) -> Purger<'_> {
+        Purger {
+            progress: &self.handles.retention,
+            leadership: &self.handles.leadership,
+            diagnostics: &self.handles.diagnostics,
+            calls: &self.handles.client_calls,
+        }
     }
 
     /// Waits until this replica has applied everything that was acknowledged before the call.
@@ -338,17 +333,18 @@ impl Partition {
 
     /// Returns the instance if it has reached the state that the caller waits for. Otherwise parks the caller.
     fn view_or_park(&self, key: &InstanceKey, until: WaitFor) -> Result<Looked, ReadError> {
-        let mut core = self.shared.lock();
-        if let Some(instance) = core.tables.instance(key)? {
-            let view = InstanceView::of(key, instance);
-            if until.is_met_by(view.status) {
-                return Ok(Looked::Met(Box::new(view)));
+        self.shared.with_waiters(|tables, waiters| {
+            if let Some(instance) = tables.instance(key)? {
+                let view = InstanceView::of(key, instance);
+                if until.is_met_by(view.status) {
+                    return Ok(Looked::Met(Box::new(view)));
+                }
             }
-        }
-        let leader = core.leader.as_mut().ok_or_else(|| self.not_leading())?;
-        Ok(Looked::Parked {
-            term: leader.term,
-            answer: leader.waiters.park(key.clone(), until),
+            let (term, waiters) = waiters.ok_or_else(|| self.not_leading())?;
+            Ok(Looked::Parked {
+                term,
+                answer: waiters.park(key.clone(), until),
+            })
         })
     }
 
@@ -441,7 +437,7 @@ impl Partition {
         let Some(answer) = self.check_ending(&lease, answer)? else {
             return Ok(true);
         };
-        crate::entities::warn_of_invalid_targets(&lease.context.key, &answer);
+        warn_of_invalid_targets(&lease.context.key, &answer);
         let randomness = self.shared.node.randomness.clone();
         let now = self.shared.now_in_hub(lease.context.key.hub);
         let turn = decide(&lease.context, answer, now, &mut || {
@@ -596,30 +592,6 @@ impl Partition {
         abandoned.unwrap_or(false)
     }
 
-    /// Ends the leases that have lasted too long, because their workers may have lost the items without a notice, and offers slow
-    /// turns to other streams. Must be called every [`OVERDUE_INTERVAL`].
-    pub(crate) fn check_leases(&self) {
-        let config = &self.shared.node.config;
-        let overdue = self.shared.with_dispatcher(|dispatcher| {
-            dispatcher.release_idle();
-            dispatcher.sweep();
-            let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
-            dispatcher.check_leases(config.turn_patience);
-            dispatcher.take_back_reconnecting();
-            HeldItems(dispatcher).tick();
-            overdue
-        });
-        for item in overdue.unwrap_or_default() {
-            tracing::warn!(
-                partition = %self.id(),
-                hub = item.key().hub.0,
-                instance = %item.key().id,
-                kind = item.kind().name(),
-                "a work item was leased for too long and is offered again"
-            );
-        }
-    }
-
     /// Sets how many bytes of instances stay in memory after a checkpoint, and how many bytes of changes may be unwritten.
     pub fn limit_memory(&self, resident_bytes_max: usize, unwritten_bytes_max: u64) {
         self.shared.tables().limit_residents(resident_bytes_max);
@@ -656,6 +628,28 @@ fn history_after(context: &TurnContext, turn: &CompleteTurn) -> (u64, u64) {
     }
 }
 
+/// Logs the signals of a turn whose target is no valid id of an entity. They are dropped, and no entity can keep that.
+fn warn_of_invalid_targets(sender: &InstanceKey, answer: &TurnResponse) {
+    let mut invalid = answer.actions.iter().filter_map(|it| match &it.action {
+        Action::EntityOperation(signal) if !signal.call => Some((
+            &signal.operation,
+            InstanceId::parse_entity(&signal.target).err()?,
+        )),
+        _ => None,
+    });
+    if let Some((operation, reason)) = invalid.next() {
+        let signals = 1 + invalid.count();
+        tracing::warn!(
+            hub = sender.hub.0,
+            instance = %sender.id,
+            operation,
+            signals,
+            %reason,
+            "an orchestration has signalled an invalid id, so the signal is dropped",
+        );
+    }
+}
+
 /// The result of looking for an instance in a certain state.
 enum Looked {
     /// The instance, which has reached the state.
@@ -683,9 +677,6 @@ impl Drop for SweepOnDrop<'_> {
         });
     }
 }
-
-/// How often overdue leases are looked for.
-pub(crate) const OVERDUE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests;

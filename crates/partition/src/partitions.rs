@@ -10,7 +10,7 @@ use longhaul_replication::{
     Group, GroupConfig, GroupFault, GroupLog, GroupSetup, Leadership, Network, NodeId, destroy_log,
 };
 use longhaul_storage::{PartitionTables, Store};
-use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap};
+use longhaul_types::{HubId, PartitionCount, PartitionId, PartitionMap, RetentionPolicy};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -20,19 +20,22 @@ use crate::checkpoint::Checkpoints;
 use crate::clock::{Clock, Randomness, fresh_number};
 use crate::command_queue::CommandQueue;
 use crate::config::Config;
-use crate::core::Shared;
+use crate::core::SharedMut;
 use crate::diagnostics::Diagnostics;
+use crate::errors::ProposeError;
 use crate::hold_policy::CodeMismatches;
+use crate::hub_clocks::{Obstacle, TimeSkipping};
 use crate::jobs::{Jobs, LastCheckpoint};
 use crate::known_map::KnownMap;
+use crate::known_queues::TaskQueues;
 use crate::machine::PartitionMachine;
 use crate::memory::Memory;
 use crate::node_context::NodeContext;
 use crate::outbox::{OutboxPause, OutboxTransport};
 use crate::partition::{Handles, Partition};
+use crate::retention::{self, Keeper};
 use crate::split::Splitter;
-use crate::task_queues::TaskQueues;
-use crate::time_skipping::{self, TimeSkipping};
+use crate::time_skipping::{self, ClockStatus};
 use crate::transfer;
 use crate::wakers::{Signals, Wakers};
 
@@ -137,10 +140,9 @@ impl Partitions {
         let (worker_streams, mut repeating) = (WorkerStreams::default(), JoinSet::new());
         repeating.spawn(worker_streams.repeat_wake_ups());
         let time_skipping = setup.config.skips_time.then(Arc::<TimeSkipping>::default);
-        Self(Arc::new_cyclic(|directory| {
+        Self(Arc::new_cyclic(|directory: &Weak<Directory>| {
             if let Some(skipping) = time_skipping.clone() {
-                let partitions = WeakPartitions(directory.clone());
-                repeating.spawn(time_skipping::run(skipping, partitions));
+                repeating.spawn(time_skipping::run(skipping, directory.clone()));
             }
             let memory = Memory::new(&setup.config);
             let node = NodeContext {
@@ -198,16 +200,17 @@ impl Partitions {
         ));
         let signals = Signals::default();
         let wakers = Wakers::new(signals.clone(), queue.clone(), node.worker_streams.clone());
-        let shared = Arc::new(Shared::new(id, node.clone(), tables, log.bytes(), wakers));
+        let shared_mut = SharedMut::new(id, node.clone(), tables, log.bytes(), wakers);
+        let shared = shared_mut.restricted().clone();
         let proposer = fresh_number(&*setup.randomness).max(1);
-        let checkpoints = Arc::new(Checkpoints::new(shared.clone()));
+        let checkpoints = Arc::new(Checkpoints::new(shared_mut.clone()));
         let splitter = Arc::new(Splitter::new(
-            shared.clone(),
+            shared_mut.clone(),
             checkpoints.clone(),
             store.clone(),
         ));
         let machine = PartitionMachine::new(
-            shared.clone(),
+            shared_mut.clone(),
             log.clone(),
             proposer,
             checkpoints.clone(),
@@ -229,10 +232,10 @@ impl Partitions {
         .map_err(|error| StartError::Replica(id, error))?;
         let handles = Arc::new(Handles {
             diagnostics: Diagnostics::new(shared.clone(), group.clone()),
+            client_calls: ClientCalls::new(shared.clone(), queue.clone(), group.clone()),
             group,
             leadership: leadership_changes,
             store,
-            client_calls: ClientCalls::new(shared.clone(), queue.clone()),
             queue,
             early_turns_dropped: metrics::counter!("longhaul_early_turns_dropped_total"),
             checkpoints,
@@ -242,7 +245,14 @@ impl Partitions {
         });
         let partition = Partition { shared, handles };
         let hosted = Hosted {
-            jobs: Jobs::spawn(&partition, leadership, signals, proposer, outbox_transport),
+            jobs: Jobs::spawn(
+                &partition,
+                shared_mut,
+                leadership,
+                signals,
+                proposer,
+                outbox_transport,
+            ),
             partition: partition.clone(),
         };
         directory.hosted.write().insert(id, hosted);
@@ -385,8 +395,19 @@ impl Partitions {
         self.0.node.time_skipping.as_deref()
     }
 
-    pub(crate) fn clock(&self) -> &dyn Clock {
-        &*self.0.setup.clock
+    /// Returns why the clock of an instance's task hub does not jump; `None` if this node does not skip time.
+    #[must_use]
+    pub fn clock_status(&self, key: &InstanceKey) -> Option<ClockStatus> {
+        Some(ClockStatus {
+            is_exhausted: self.time_skipping()?.is_exhausted(key),
+            obstacle: self.clock_obstacle(key.hub),
+        })
+    }
+
+    /// Returns an obstacle that keeps a task hub's clock from jumping; `None` if the task hub is idle.
+    #[must_use]
+    pub fn clock_obstacle(&self, hub: HubId) -> Option<Obstacle> {
+        time_skipping::obstacle(&*self.0, hub)
     }
 
     pub(crate) fn code_mismatches(&self) -> &CodeMismatches {
@@ -427,6 +448,22 @@ impl Partitions {
         &self.0.setup.token_key
     }
 
+    /// Deletes the ended instances of a task hub whose retention time has passed, in the partitions that this node
+    /// leads, unless `keeper` still needs them. Returns how many were deleted.
+    ///
+    /// # Errors
+    /// [`ProposeError`]: the next call deletes the instances that are left.
+    pub async fn purge_aged(
+        &self,
+        hub: HubId,
+        policy: &RetentionPolicy,
+        keeper: &dyn Keeper,
+    ) -> Result<u64, ProposeError> {
+        let hosted = self.all_hosted();
+        let purgers = Vec::from_iter(hosted.iter().map(Partition::purger));
+        retention::purge_aged(&purgers, hub, policy, keeper).await
+    }
+
     /// Rejects new commands, waits for those in progress, writes last checkpoints and stops every replica.
     pub async fn stop(&self) {
         let _one_at_a_time = self.0.changing.lock().await;
@@ -456,6 +493,21 @@ impl Directory {
         let hosted = self.hosted.read();
         self.worker_streams
             .set_partitions(hosted.values().map(|it| it.partition.clone()));
+    }
+}
+
+impl time_skipping::Host for Directory {
+    fn node(&self) -> &NodeContext {
+        &self.node
+    }
+
+    fn replicas(&self) -> Vec<time_skipping::Replica> {
+        let hosted = self.hosted.read();
+        let replicas = hosted.values().map(|it| time_skipping::Replica {
+            shared: it.partition.shared.clone(),
+            queue: it.partition.handles.queue.clone(),
+        });
+        replicas.collect()
     }
 }
 

@@ -32,7 +32,7 @@ use self::inbox_limit::InboxLimit;
 use self::pace::{Load, Pace};
 use crate::checkpoint::Checkpoints;
 use crate::command_queue::{Caller, CommandQueue, reject};
-use crate::core::{Core, Shared};
+use crate::core::{Core, SharedMut};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
 
@@ -60,7 +60,7 @@ struct Proposed {
 struct Proposer {
     /// Distinguishes the batches of this process from those of other nodes and of earlier processes.
     id: u64,
-    shared: Arc<Shared>,
+    shared: SharedMut,
     queue: Arc<CommandQueue>,
     checkpoints: Arc<Checkpoints>,
     group: Group,
@@ -78,7 +78,7 @@ struct Proposer {
 /// Proposes commands until the queue is closed and every proposal has an outcome.
 pub(crate) async fn run(
     id: u64,
-    shared: Arc<Shared>,
+    shared: SharedMut,
     queue: Arc<CommandQueue>,
     checkpoints: Arc<Checkpoints>,
     group: Group,

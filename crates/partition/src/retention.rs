@@ -7,13 +7,17 @@ use futures::{StreamExt, stream};
 use longhaul_engine::command::PurgeTarget;
 use longhaul_engine::query::{EndedFilter, StatusSet, TimePosition};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply};
+use longhaul_replication::Leadership;
 use longhaul_types::{HubId, RetentionPolicy};
+use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::deletion::BATCH_MAX;
+use self::progress::Progress;
+use crate::calls::ClientCalls;
+use crate::config::DELETION_BATCH_MAX;
+use crate::diagnostics::Diagnostics;
 use crate::errors::ProposeError;
-use crate::partition::Partition;
-use crate::partitions::Partitions;
 
 /// Number of partitions that are purged concurrently. Their commands share log syncs, and their disk reads overlap.
 const CONCURRENCY: usize = 16;
@@ -46,62 +50,68 @@ impl Keeper for NeedsNothing {
     }
 }
 
-impl Partitions {
-    /// Deletes the ended instances of a task hub whose retention time has passed, in the partitions that this node
-    /// leads, unless `keeper` still needs them. Returns how many were deleted.
-    ///
-    /// # Errors
-    /// [`ProposeError`]: the next call deletes the instances that are left.
-    pub async fn purge_aged(
+/// Deletes the ended instances of a task hub whose retention time has passed, in those of the partitions that this node leads, unless
+/// `keeper` still needs them. Returns how many were deleted.
+pub(crate) async fn purge_aged(
+    purgers: &[Purger<'_>],
+    hub: HubId,
+    policy: &RetentionPolicy,
+    keeper: &dyn Keeper,
+) -> Result<u64, ProposeError> {
+    let led = purgers.iter().filter(|it| it.leads());
+    let purges = Vec::from_iter(led.map(|it| it.purge_aged(hub, policy, keeper)));
+    // An error in one partition does not stop the others.
+    let outcomes: Vec<_> = stream::iter(purges)
+        .buffer_unordered(CONCURRENCY)
+        .collect()
+        .await;
+    outcomes.into_iter().sum()
+}
+
+/// The parts of a replica that retention uses.
+pub(crate) struct Purger<'a> {
+    pub(crate) progress: &'a Mutex<Progress>,
+    pub(crate) leadership: &'a watch::Receiver<Leadership>,
+    /// Finds the instances.
+    pub(crate) diagnostics: &'a Diagnostics,
+    /// Proposes to purge them.
+    pub(crate) calls: &'a ClientCalls,
+}
+
+impl Purger<'_> {
+    fn leads(&self) -> bool {
+        self.leadership.borrow().is_leader
+    }
+
+    async fn purge_aged(
         &self,
         hub: HubId,
         policy: &RetentionPolicy,
         keeper: &dyn Keeper,
     ) -> Result<u64, ProposeError> {
-        let led = self
-            .all_hosted()
-            .into_iter()
-            .filter(|it| it.leadership().borrow().is_leader);
-        let purges = Vec::from_iter(led.map(|it| purge_partition(it, hub, policy, keeper)));
-        // An error in one partition does not stop the others.
-        let outcomes: Vec<_> = stream::iter(purges)
-            .buffer_unordered(CONCURRENCY)
-            .collect()
-            .await;
-        outcomes.into_iter().sum()
-    }
-}
-
-async fn purge_partition(
-    partition: Partition,
-    hub: HubId,
-    policy: &RetentionPolicy,
-    keeper: &dyn Keeper,
-) -> Result<u64, ProposeError> {
-    let now = partition.shared.node.clock.for_deletion();
-    let has_expired = |view: &InstanceView| {
-        let lifetime = view.completed_at.zip(policy.age(hub, view.status));
-        lifetime.is_some_and(|(completed, age)| completed < now - age)
-    };
-    let mut deleted = 0;
-    for status in StatusSet::ALL.terminal().iter() {
-        if !partition.leadership().borrow().is_leader {
-            break;
-        }
-        let Some(age) = policy.age(hub, status) else {
-            continue;
+        let now = self.diagnostics.node().clock.for_deletion();
+        let has_expired = |view: &InstanceView| {
+            let lifetime = view.completed_at.zip(policy.age(hub, view.status));
+            lifetime.is_some_and(|(completed, age)| completed < now - age)
         };
-        let (progress, before) = (&partition.handles.retention, now - age);
-        let filter = progress.lock().filter(hub, status, before, Instant::now());
-        if partition.diagnostics().may_have_ended(&filter).await {
-            deleted += partition.purge_ended(&filter, keeper, &has_expired).await?;
+        let mut deleted = 0;
+        for status in StatusSet::ALL.terminal().iter() {
+            if !self.leads() {
+                break;
+            }
+            let Some(age) = policy.age(hub, status) else {
+                continue;
+            };
+            let (progress, before) = (self.progress, now - age);
+            let filter = progress.lock().filter(hub, status, before, Instant::now());
+            if self.diagnostics.may_have_ended(&filter).await {
+                deleted += self.purge_ended(&filter, keeper, &has_expired).await?;
+            }
+            progress.lock().advance(hub, status, before, Instant::now());
         }
-        progress.lock().advance(hub, status, before, Instant::now());
+        Ok(deleted)
     }
-    Ok(deleted)
-}
 
-impl Partition {
     /// Deletes the ended instances that match a filter, a few at a time, except those that `keeper` still needs. `is_selected` covers all
     /// filters of the same pass. Returns how many were deleted.
     ///
@@ -117,10 +127,10 @@ impl Partition {
         let key_of = move |it: &TimePosition| InstanceKey::new(hub, it.id.clone());
         let (mut deleted, mut cursor) = (0, None);
         loop {
-            let reads_payloads = self.purge_reads_payloads(hub);
+            let reads_payloads = self.diagnostics.purge_reads_payloads(hub);
             let (filter, after) = (filter.clone(), cursor.take());
-            let batch = self.diagnostics().read_snapshot(move |snapshot| {
-                let mut found = snapshot.ended(&filter, after.as_ref(), BATCH_MAX)?;
+            let batch = self.diagnostics.read_snapshot(move |snapshot| {
+                let mut found = snapshot.ended(&filter, after.as_ref(), DELETION_BATCH_MAX)?;
                 found.truncate(
                     snapshot.deletion_batch_len(found.iter().map(key_of), reads_payloads)?,
                 );
@@ -142,7 +152,7 @@ impl Partition {
             if targets.is_empty() {
                 continue;
             }
-            match self.propose(Command::Purge { targets }).await? {
+            match self.calls.propose(Command::Purge { targets }).await? {
                 Reply::Purged { count, .. } => deleted += u64::from(count),
                 _ => break,
             }
@@ -158,8 +168,8 @@ mod tests {
     use longhaul_types::RetentionAges;
 
     use super::*;
-    use crate::Config;
     use crate::testing::{HUB, Node, creation, key, until};
+    use crate::{Config, Partition};
 
     #[tokio::test(start_paused = true)]
     async fn partitions_do_not_wait_for_each_other() {

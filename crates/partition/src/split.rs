@@ -25,7 +25,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 use crate::checkpoint::{Checkpoints, relief};
-use crate::core::Shared;
+use crate::core::{Shared, SharedMut};
 use crate::leader::Notifications;
 use crate::transfer::storage_position;
 
@@ -37,7 +37,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The next split of a replica.
 pub(crate) struct Splitter {
-    shared: Arc<Shared>,
+    shared: SharedMut,
     checkpoints: Arc<Checkpoints>,
     /// The store of the tables. Without one, splits are rejected.
     store: Option<Arc<dyn Store>>,
@@ -54,7 +54,7 @@ struct Begun {
 
 impl Splitter {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        shared: SharedMut,
         checkpoints: Arc<Checkpoints>,
         store: Option<Arc<dyn Store>>,
     ) -> Self {

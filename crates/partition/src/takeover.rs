@@ -2,52 +2,43 @@
 
 use std::time::Duration;
 
+use longhaul_dispatch::HostedPartition;
 use longhaul_dispatch::claims::LeasesRequest;
 
-use crate::leader::{EarlierLeases, Notifications};
+use crate::core::Shared;
 use crate::partition::Partition;
 
 /// Pause between two checks whether the leases of earlier leaders are known.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-impl Partition {
-    /// Waits until all nodes have reported the leases of their streams, and offers the activities that are not leased.
-    pub(crate) async fn offer_withheld(&self) {
-        let asking = self.shared.with_leader(|leader, _, _| {
-            Ok((leader.awaits_leases() && !leader.is_superseded()).then_some(leader.term))
-        });
-        let Some(term) = asking.flatten() else {
-            return;
-        };
-        if let Some(worker_streams) = self.shared.node.worker_streams.upgrade() {
-            worker_streams.report_leases(self, term).await;
-        }
-        self.shared.with_leader(|leader, _, _| {
-            leader.offer_withheld();
-            Ok(())
-        });
+/// Waits until all nodes have reported the leases of their streams to `hosted`, and offers the activities that are not leased.
+pub(crate) async fn offer_withheld(shared: &Shared, hosted: &dyn HostedPartition) {
+    let asking = shared.with_leader(|leader, _, _| {
+        Ok((leader.awaits_leases() && !leader.is_superseded()).then_some(leader.term))
+    });
+    let Some(term) = asking.flatten() else {
+        return;
+    };
+    if let Some(worker_streams) = shared.node.worker_streams.upgrade() {
+        worker_streams.report_leases(hosted, term).await;
     }
+    shared.with_leader(|leader, _, _| {
+        leader.offer_withheld();
+        Ok(())
+    });
+}
 
+impl Partition {
     /// Gives up the work of the leader here, if the sender of a request has taken over any of it.
     ///
     /// A replica with a slow disk learns of a successor, or applies a split, only after the new leader has stopped waiting for
     /// leases. So the leader's state is replaced at once by one that leases nothing. Calls wait for their outcome as before.
     pub(crate) fn yield_to(&self, request: &LeasesRequest) {
-        let (shared, mut notifications) = (&self.shared, Notifications::default());
-        let outcome = {
-            let mut core = shared.lock();
-            let yields = core.leader.as_ref().is_some_and(|leader| {
-                !leader.is_superseded() && request.supersedes(shared.id, self.range(), leader.term)
-            });
-            if !yields {
-                return;
-            }
-            shared.restart_leadership(&mut core, |_| EarlierLeases::Yielded, &mut notifications)
-        };
-        tracing::debug!(partition = %shared.id, ?request, "another leader has taken over work; leasing no more");
-        shared.wake(notifications);
-        if let Err(fault) = outcome {
-            shared.report(fault);
+        let has_yielded = self.shared.yield_if(|leader| {
+            !leader.is_superseded() && request.supersedes(self.id(), self.range(), leader.term)
+        });
+        if has_yielded {
+            tracing::debug!(partition = %self.id(), ?request, "another leader has taken over work; leasing no more");
         }
     }
 

@@ -23,7 +23,6 @@ use longhaul_types::{HubId, PartitionId, Timestamp};
 
 #[cfg(test)]
 pub(crate) use self::fixtures::*;
-use crate::core::Core;
 use crate::errors::ProposeError;
 use crate::outbox::OutboxTransport;
 use crate::partitions::{Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
@@ -105,9 +104,10 @@ impl LimiterTransport for LocalLimiter {
 /// [`TableFault`] if the store is broken.
 pub fn items_outside_windows(partition: &Partition) -> Result<Vec<Item>, TableFault> {
     // Not `with_leader`, whose wake-ups could hide a lost one.
-    let Core { tables, leader, .. } = &mut *partition.shared.lock();
+    let mut core = partition.shared.read();
+    let (tables, leader) = core.parts();
     let is_indexed = tables.index().is_some_and(|(_, state)| state.is_complete);
-    let Some(leader) = leader.as_ref().filter(|_| is_indexed) else {
+    let Some(leader) = leader.filter(|_| is_indexed) else {
         return Ok(Vec::new());
     };
     let (unwritten, mut found) = (tables.unwritten_keys(), Vec::new());

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::{Source, StuckWork, Thresholds, UnreadSource};
+use longhaul_dispatch::{Dispatcher, Source, StuckWork, Thresholds, UnreadSource};
 use longhaul_engine::attention::{Flag, Reason, Selector, Summary};
 use longhaul_engine::{InstanceKey, InstanceView, TableFault, Tables};
 use longhaul_types::{HubId, Timestamp};
+use tokio::time::Instant;
 
-use super::LeaderView;
 use super::entity_waits::{EntityName, UnacceptedEntities};
+use super::symptoms::Symptoms;
 
 /// Number of instances in a page.
 const PAGE: usize = 512;
@@ -19,10 +20,25 @@ const UNREAD_MAX: usize = 4_096;
 /// Number of unread rows in one read. Most of them are passed over if they belong to a fan-out.
 const UNREAD_PAGE: usize = 64;
 
+/// The parts of a leader's state from which flags follow.
+#[derive(Clone, Copy)]
+pub(crate) struct FlagInputs<'a> {
+    pub(super) symptoms: &'a Symptoms,
+    pub(super) dispatcher: &'a Dispatcher,
+}
+
+/// The leader's knowledge when a scan begins.
+#[derive(Clone, Copy)]
+pub(super) struct Beginning {
+    pub(super) generation: Option<(u64, u64)>,
+    pub(super) elected_at: Timestamp,
+    pub(super) lacks_signs: bool,
+}
+
 /// A visit of the instances that a selector selects, each once.
 #[derive(Debug)]
-pub(super) struct AttentionScan {
-    /// The leader's [generation](LeaderView::generation_of_flags) at the beginning.
+pub(crate) struct AttentionScan {
+    /// The leader's [generation](super::LeaderView::generation_of_flags) at the beginning.
     generation: Option<(u64, u64)>,
     elected_at: Timestamp,
     stuck: StuckWork,
@@ -49,7 +65,7 @@ pub(super) struct AttentionScan {
 
 impl AttentionScan {
     pub(super) fn new(
-        leader: &LeaderView<'_>,
+        beginning: Beginning,
         stuck: StuckWork,
         unaccepted: UnacceptedEntities,
         patience: Thresholds,
@@ -65,14 +81,14 @@ impl AttentionScan {
         });
         Self {
             entities: entities.map(|(name, _)| (name.clone(), None)).collect(),
-            generation: leader.generation_of_flags(hub),
-            elected_at: leader.attention_scans.elected_at(now),
+            generation: beginning.generation,
+            elected_at: beginning.elected_at,
             sources: stuck.sources(hub, selector),
             unread: stuck.unread_sources(hub, selector),
             unread_flags: BTreeMap::new(),
             unread_listed: 0,
             unlisted: Vec::new(),
-            lacks_signs: leader.lacks_signs(),
+            lacks_signs: beginning.lacks_signs,
             symptoms: has_signs.then_some(None),
             stuck,
             unaccepted,
@@ -84,22 +100,24 @@ impl AttentionScan {
         }
     }
 
-    /// Returns whether the leader has known all flags from the beginning of the survey until now.
-    pub(super) fn is_complete(&self, leader: &LeaderView<'_>) -> bool {
-        self.generation.is_some() && self.generation == leader.generation_of_flags(self.hub)
+    /// Returns the task hub that is scanned; `None` for all.
+    pub(super) fn hub(&self) -> Option<HubId> {
+        self.hub
     }
 
-    /// Returns [`Selector::is_outdated`] for this leader.
-    pub(super) fn is_outdated(&self, leader: &LeaderView<'_>) -> bool {
-        let changed = self
-            .hub
-            .and_then(|hub| leader.attention_scans.pauses_changed.get(&hub));
-        self.selector
-            .is_outdated(self.elected_at, changed.map(|it| self.now - it.elapsed()))
+    /// Returns whether the leader's flags were complete at the beginning, and still have this generation.
+    pub(super) fn is_of(&self, generation: Option<(u64, u64)>) -> bool {
+        self.generation.is_some() && self.generation == generation
+    }
+
+    /// Returns [`Selector::is_outdated`] for a leader that has last learned of a changed pause at this time.
+    pub(super) fn is_outdated(&self, pauses_changed: Option<Instant>) -> bool {
+        let changed = pauses_changed.map(|it| self.now - it.elapsed());
+        self.selector.is_outdated(self.elected_at, changed)
     }
 
     /// Returns whether the pages have all instances that it [selects](Self::selects).
-    pub(super) fn selects_only_flagged(&self) -> bool {
+    pub(crate) fn selects_only_flagged(&self) -> bool {
         self.selector.needs_flag()
             && self.selector.unknown_since(self.elected_at).is_none()
             && !self.lacks_signs
@@ -118,7 +136,7 @@ impl AttentionScan {
     /// Reads the records of instances that may have unread items, so that their flags are known.
     pub(super) fn read_records(
         &mut self,
-        leader: &LeaderView<'_>,
+        leader: FlagInputs<'_>,
         tables: &mut dyn Tables,
         keys: &[InstanceKey],
     ) -> Result<(), TableFault> {
@@ -131,7 +149,7 @@ impl AttentionScan {
     }
 
     /// Returns whether the selector selects an instance.
-    pub(super) fn selects(&self, leader: &LeaderView<'_>, view: &InstanceView) -> bool {
+    pub(crate) fn selects(&self, leader: FlagInputs<'_>, view: &InstanceView) -> bool {
         let unknown_since = self.selector.unknown_since(self.elected_at);
         let may_still_match = || {
             let early = self.flag_of_work(leader, &view.key);
@@ -143,7 +161,7 @@ impl AttentionScan {
     }
 
     /// Returns why an instance needs attention. Reads no records.
-    pub(super) fn flag_of(&self, leader: &LeaderView<'_>, key: &InstanceKey) -> Option<Flag> {
+    pub(crate) fn flag_of(&self, leader: FlagInputs<'_>, key: &InstanceKey) -> Option<Flag> {
         let flags = leader
             .symptoms
             .get(key)
@@ -160,7 +178,7 @@ impl AttentionScan {
 
     /// Returns the flag that the instance's own work items give, or else the entities that it waits for. An entity may have
     /// answered already if the instance's turn is stuck.
-    fn flag_of_work(&self, leader: &LeaderView<'_>, key: &InstanceKey) -> Option<Flag> {
+    fn flag_of_work(&self, leader: FlagInputs<'_>, key: &InstanceKey) -> Option<Flag> {
         let own = self.stuck.flag_of(leader.dispatcher, key);
         let own = own
             .into_iter()
@@ -170,9 +188,9 @@ impl AttentionScan {
     }
 
     /// Calls `visit` for the selected instances of the next page. Returns whether there are more pages.
-    pub(super) fn read_page(
+    pub(crate) fn read_page(
         &mut self,
-        leader: &LeaderView<'_>,
+        leader: FlagInputs<'_>,
         mut visit: impl FnMut(InstanceKey, Flag),
     ) -> Result<bool, TableFault> {
         let mut room = PAGE;
@@ -197,7 +215,7 @@ impl AttentionScan {
     }
 
     /// Returns the next instances with unread items, and notes their flags.
-    fn next_unread(&mut self, leader: &LeaderView<'_>) -> Result<Vec<InstanceKey>, TableFault> {
+    fn next_unread(&mut self, leader: FlagInputs<'_>) -> Result<Vec<InstanceKey>, TableFault> {
         let Some(mut source) = self.unread.pop() else {
             return Ok(Vec::new());
         };
@@ -220,7 +238,7 @@ impl AttentionScan {
 
     /// Returns up to `limit` instances of the current source, and moves to the next one if there are none. Returns `None` after
     /// the last one.
-    fn next_keys(&mut self, leader: &LeaderView<'_>, limit: usize) -> Option<Vec<InstanceKey>> {
+    fn next_keys(&mut self, leader: FlagInputs<'_>, limit: usize) -> Option<Vec<InstanceKey>> {
         if let Some(after) = self.symptoms.take() {
             let keys = Vec::from_iter(leader.symptoms.after(after.as_ref()).take(limit).cloned());
             self.symptoms = keys.last().cloned().map(Some);

@@ -140,12 +140,12 @@ impl Symptoms {
         self.marked.is_empty()
     }
 
-    pub(super) fn begin_round(&mut self) {
+    pub(crate) fn begin_round(&mut self) {
         self.examined = None;
     }
 
     /// Examines the next marked histories. Returns false at the end of a round.
-    pub(super) fn examine_page(
+    pub(crate) fn examine_page(
         &mut self,
         tables: &mut dyn Tables,
         patience: Thresholds,

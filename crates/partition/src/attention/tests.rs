@@ -12,10 +12,10 @@ use longhaul_engine::search::{Direction, InstanceSearch};
 use longhaul_engine::turn::{Action, Decided, OperationRequest, TurnResponse};
 use longhaul_limiter::{Change, Definition, Pause};
 
-use super::counts::REUSE_MAX;
-use super::job::EXAMINE_INTERVAL;
+use super::scanner::REUSE_MAX;
 use super::*;
 use crate::Config;
+use crate::diagnostics::attention_job::EXAMINE_INTERVAL;
 use crate::errors::ReadError;
 use crate::testing::{HUB, Node, key};
 

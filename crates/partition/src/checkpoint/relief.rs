@@ -10,23 +10,7 @@ use std::sync::Arc;
 use longhaul_replication::{GroupLog, MachineFault};
 use tokio::sync::oneshot;
 
-use super::{Checkpoints, Frozen};
-
-/// Waits until no other checkpoint is being written, and freezes the changes so far.
-pub(super) async fn freeze(checkpoints: &Checkpoints) -> Frozen {
-    let shared = &checkpoints.shared;
-    loop {
-        // Created before the check, so that the end of a checkpoint is not missed.
-        let written = checkpoints.written.notified();
-        {
-            let mut core = shared.lock();
-            if !core.tables.is_checkpointing() {
-                return Frozen::of(shared, &mut core);
-            }
-        }
-        written.await;
-    }
-}
+use super::{Checkpoints, freeze};
 
 /// Writes the changes so far, after the checkpoint that is being written, if there is one.
 pub(crate) async fn run(checkpoints: Arc<Checkpoints>, log: GroupLog) -> Result<(), MachineFault> {

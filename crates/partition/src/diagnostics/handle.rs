@@ -11,11 +11,12 @@ use parking_lot::MappedMutexGuard;
 use tokio::sync::Notify;
 
 use crate::attention::LeaderView;
+use crate::attention::scanner::Scanner;
 use crate::core::Shared;
 use crate::errors::ReadError;
 use crate::leader::Leader;
+use crate::limiters::LimiterStats;
 use crate::node_context::NodeContext;
-use crate::task_queues::LimiterStats;
 
 /// Reads the state of a replica. It cannot propose commands or change leases. Cheap to clone.
 #[derive(Clone)]
@@ -44,9 +45,25 @@ impl Diagnostics {
         self.shared.now()
     }
 
+    /// Returns the inputs of the scans for instances that need attention.
+    pub(super) fn scanner(&self) -> Scanner<'_, impl Fn() -> Now> {
+        let node = self.node();
+        Scanner {
+            patience: node.config.patience,
+            worker_streams: &node.worker_streams,
+            code_mismatches: &node.code_mismatches,
+            now: || self.now(),
+        }
+    }
+
     /// Returns the signal that wakes the job that finds the instances that need attention.
-    pub(crate) fn scan_wanted(&self) -> &Notify {
+    pub(super) fn scan_wanted(&self) -> &Notify {
         &self.scan_wanted
+    }
+
+    /// Returns whether a purge in a task hub has to read the payloads of its instances.
+    pub(crate) fn purge_reads_payloads(&self, hub: HubId) -> bool {
+        self.shared.tables().purge_reads_payloads(hub)
     }
 
     /// Waits until this replica has applied everything that was acknowledged before the call.
@@ -83,8 +100,8 @@ impl Diagnostics {
 
     /// Calls `read` with the tables and, if this replica leads, the leader's state. Loads no record and wakes nothing.
     pub(super) fn peek<R>(&self, read: impl FnOnce(&PartitionTables, Option<&Leader>) -> R) -> R {
-        let core = self.shared.lock();
-        read(&core.tables, core.leader.as_ref())
+        let core = self.shared.read();
+        read(core.tables(), core.leader())
     }
 
     /// Calls `read` with the leader's state and the tables. Returns `None` if this replica does not lead, or if its storage fails.
@@ -110,7 +127,7 @@ impl Diagnostics {
     }
 
     /// Does the same as [`Self::read_leader`], but lets `scan` change the symptoms and the attention scans.
-    pub(crate) fn with_attention<R>(
+    pub(super) fn with_attention<R>(
         &self,
         scan: impl FnOnce(&mut LeaderView<'_>, &mut PartitionTables) -> Result<R, TableFault>,
     ) -> Option<R> {

@@ -23,7 +23,7 @@ use longhaul_engine::{
 };
 use longhaul_types::{ExecutionId, InstanceId, NodeId, Timestamp};
 
-use super::Diagnostics;
+use super::handle::Diagnostics;
 use crate::errors::ReadError;
 
 /// Maximum number of entries in [`Inspection::awaited`].

@@ -15,7 +15,7 @@ use longhaul_engine::{InstanceKey, InstanceView, Status, TableFault, Tables};
 use longhaul_storage::{OpenInstances, QuerySnapshot};
 use longhaul_types::{HubId, InstanceId};
 
-use super::Diagnostics;
+use super::handle::Diagnostics;
 use crate::errors::ReadError;
 
 impl Diagnostics {

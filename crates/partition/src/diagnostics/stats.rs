@@ -6,7 +6,7 @@ use longhaul_dispatch::{Backlog, RecentWork, report};
 use longhaul_engine::TableFault;
 use longhaul_types::HubId;
 
-use super::Diagnostics;
+use super::handle::Diagnostics;
 use crate::leader::Leader;
 
 /// Numbers of a partition for the dashboard and metrics.

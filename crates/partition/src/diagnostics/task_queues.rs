@@ -9,9 +9,9 @@ use longhaul_dispatch::{
 use longhaul_limiter::{Need, QueueName, Tenant};
 use longhaul_types::{HubId, NodeId};
 
-use super::Diagnostics;
+use super::handle::Diagnostics;
 use crate::errors::ReadError;
-use crate::task_queues::LimiterStats;
+use crate::limiters::LimiterStats;
 
 /// The numbers of the task queues in a partition.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -13,11 +13,12 @@ use longhaul_engine::instance::Timer;
 use longhaul_engine::lists::map;
 use longhaul_engine::outstanding::termination_effect;
 use longhaul_engine::{Effect, Entity, InstanceKey, Now, ReadBudget, TableFault, Tables, dispatch};
-use longhaul_storage::INDEX_SLICE_ROWS;
 use longhaul_types::Timestamp;
 use longhaul_waiting::{Alarm as Row, AlarmChange, AlarmKind};
 
-use super::{Leader, Notifications, SET_BACK_MIN};
+use super::index_state::{Cursor, SET_BACK_MIN, STARTS_MAX};
+use super::timer_clock::uses_partition_time;
+use super::{Leader, Notifications};
 use crate::timers::{Alarm, By};
 
 /// Maximum number of rows in one read.
@@ -25,50 +26,6 @@ const PAGE_ROWS: usize = 64;
 
 /// How far a read looks beyond the alarms that are due.
 const LOOKAHEAD: Duration = Duration::from_secs(60);
-
-/// Number of scheduled starts that are read between two checkpoints. Each checkpoint turns more than that into ready work, which
-/// can leave memory again.
-const STARTS_MAX: usize = INDEX_SLICE_ROWS / 2;
-
-/// The positions from which on alarms are not read; `None` after the last row.
-#[derive(Debug)]
-pub(super) struct AlarmCursors {
-    by_kind: [Option<Row>; AlarmKind::ALL.len()],
-    /// For the timers that use the partition's time.
-    ahead: Option<Row>,
-    starts_left: usize,
-}
-
-/// One of the [`AlarmCursors`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cursor {
-    Of(AlarmKind),
-    Ahead,
-}
-
-impl AlarmCursors {
-    /// Creates cursors before all rows, for a partition whose time is ahead by this much.
-    pub(super) fn new(ahead: Duration) -> Self {
-        Self {
-            by_kind: AlarmKind::ALL.map(|kind| Some(Row::first(kind))),
-            ahead: (ahead > SET_BACK_MIN).then(|| Row::first(AlarmKind::Fire)),
-            starts_left: STARTS_MAX,
-        }
-    }
-
-    /// Looks at all timers again, because a clock has been set back.
-    pub(super) fn note_set_back(&mut self) {
-        self.ahead
-            .clone_from(&self.by_kind[AlarmKind::Fire as usize]);
-    }
-
-    fn get_mut(&mut self, cursor: Cursor) -> &mut Option<Row> {
-        match cursor {
-            Cursor::Of(kind) => &mut self.by_kind[kind as usize],
-            Cursor::Ahead => &mut self.ahead,
-        }
-    }
-}
 
 impl Leader {
     /// Returns each cursor that has rows left, with its position and the time up to which it reads.
@@ -216,19 +173,6 @@ impl Leader {
 fn end_of_read(from: &Row, until: Timestamp) -> Option<Row> {
     let starts_at_bound = *from == Row::bound(from.kind, from.at);
     (!starts_at_bound && until < Timestamp::MAX).then(|| Row::bound(from.kind, until + LOOKAHEAD))
-}
-
-/// Returns whether the timers of an instance use the partition's time.
-pub(super) fn uses_partition_time(
-    tables: &mut dyn Tables,
-    key: &InstanceKey,
-    now: Now,
-) -> Result<bool, TableFault> {
-    if now.ahead.is_zero() {
-        return Ok(true);
-    }
-    let last = tables.instance(key)?.and_then(|it| it.turn_started_at);
-    Ok(now.of_instance(last) == now.at)
 }
 
 /// Returns the effect that arms an alarm of an instance or entity, if its record has that alarm.

@@ -1,19 +1,16 @@
 //! Follows the [index of waiting work](longhaul_waiting), so that the leader's memory does not depend on how much waits.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_dispatch::Pager;
-use longhaul_dispatch::report::memory::WINDOW_ITEM_BYTES;
 use longhaul_engine::{InstanceKey, Now, ReadBudget, TableFault, Tables};
 use longhaul_storage::PartitionTables;
-use longhaul_waiting::{ClassId, ClassKind, Index, IndexState, Position, Report};
+use longhaul_waiting::{ClassKind, Position, Report};
 use tokio::time::Instant;
 
-use super::alarms::AlarmCursors;
+use super::index_state::{TICK_INTERVAL, WaitingLimits};
 use super::{Leader, Notifications};
 use crate::attention::{LeaderView, pause_after};
-use crate::config::Config;
 
 /// Maximum number of rows that the windows read while the partition is locked once.
 const PAGE_ROWS: usize = 256;
@@ -21,73 +18,6 @@ const PAGE_ROWS: usize = 256;
 /// Number of [instances that were read out of turn](Leader::read_early) above which a checkpoint forgets them, so that a long build of
 /// the index does not fill the memory. Reading one again has no effect.
 const READ_EARLY_MAX: usize = 4_096;
-
-/// See [`Pager::tick`].
-const TICK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How much of its waiting work a leader keeps in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WaitingLimits {
-    /// Number of ready items.
-    pub(crate) items: usize,
-    /// See [`Config::given_back_items_min`].
-    pub(crate) given_back_items_min: usize,
-    /// Bytes for the items that are held because of a code mismatch.
-    pub(crate) hold_bytes: usize,
-    /// Bytes for the signs that instances need attention, and as many for timers that cannot wait on disk.
-    pub(crate) spare_bytes: usize,
-}
-
-impl WaitingLimits {
-    /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with failed deliveries and held items each at
-    /// most as much. The rest is for that which cannot leave memory: classes, leases and places.
-    pub(crate) fn new(bytes: usize, config: &Config) -> Self {
-        Self {
-            items: (bytes / 4 / WINDOW_ITEM_BYTES)
-                .min(config.window_items_max)
-                .max(1),
-            given_back_items_min: config.given_back_items_min,
-            hold_bytes: bytes / 4,
-            spare_bytes: bytes / 8,
-        }
-    }
-}
-
-/// A leader's view of the index.
-#[derive(Debug)]
-pub(super) struct Indexed {
-    pub(super) index: Arc<dyn Index>,
-    pub(super) state: IndexState,
-    pub(super) limits: WaitingLimits,
-    pub(super) alarms: AlarmCursors,
-    /// The classes of marked instances that are left to read, the last one first, and where that continues.
-    marks: Vec<(ClassId, Position)>,
-    /// When the next page of them may be read.
-    marks_due: Instant,
-    /// The leader's memory after the last checkpoint.
-    pub(super) written_bytes: usize,
-    next_tick: Instant,
-    /// Whether the job that reads will wake up for it.
-    is_ticking: bool,
-}
-
-impl Indexed {
-    /// Opens the index of a [prepared](crate::preparation) partition, which may still be incomplete.
-    pub(super) fn open(tables: &PartitionTables, limits: WaitingLimits, now: Now) -> Self {
-        let (index, state) = tables.index().expect("a prepared partition has an index");
-        Self {
-            index,
-            state,
-            limits,
-            alarms: AlarmCursors::new(now.ahead),
-            marks: Vec::new(),
-            marks_due: Instant::now(),
-            written_bytes: usize::MAX,
-            next_tick: Instant::now() + TICK_INTERVAL,
-            is_ticking: false,
-        }
-    }
-}
 
 impl Leader {
     /// Follows a completed checkpoint.

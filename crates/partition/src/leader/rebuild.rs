@@ -16,11 +16,11 @@ use longhaul_engine::{
 use longhaul_storage::{PartitionTables, Unindexed};
 
 use super::alarms::stored_alarm;
-use super::indexed::Indexed;
+use super::index_state::Indexed;
 use super::{EarlierLeases, Leader, Notifications, WaitingLimits};
 use crate::attention::{AttentionScans, Symptoms};
+use crate::limiters::Limiters;
 use crate::memory::Budget;
-use crate::task_queues::limiters::Limiters;
 use crate::timers::Timers;
 use crate::waiters::Waiters;
 

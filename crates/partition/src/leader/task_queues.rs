@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use longhaul_engine::{TableFault, Tables};
+use longhaul_waiting::Definitions;
 
 use super::{Leader, Notifications};
-use crate::task_queues::Definitions;
 
 impl Leader {
     /// Uses these definitions from now on.

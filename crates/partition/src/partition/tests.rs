@@ -12,6 +12,8 @@ mod shares;
 mod time_skipping;
 mod waiting_work;
 
+use std::time::Duration;
+
 use futures::{FutureExt, StreamExt};
 use longhaul_dispatch::{Claimed, WorkerStream};
 use longhaul_engine::turn::{Action, Decided};

@@ -1,13 +1,9 @@
 //! Handles the calls of leaders to the limiters that this partition runs.
 
-use std::collections::BTreeMap;
-
-use longhaul_dispatch::instant;
-use longhaul_limiter::{Limiter, Report, ReportResponse, SessionId};
+use longhaul_limiter::{Report, ReportResponse, SessionId};
 use longhaul_types::HubId;
 use tokio::sync::oneshot;
 
-use super::limiters::Running;
 use crate::clock::fresh_number;
 use crate::errors::ReadError;
 use crate::partition::Partition;
@@ -26,28 +22,13 @@ impl Partition {
             self.barrier().await?;
         }
         let answer = self.shared.with_leader(|leader, _, notifications| {
-            if !leader.limiters.0.contains_key(&hub) {
-                let Some(queues) = leader.definitions.get(&hub).filter(|it| it.needs_limiter())
-                else {
-                    return Ok(ReportResponse::Reopen { limiter: 0 });
-                };
-                let limiter = Limiter::new(
-                    fresh_number(&*self.shared.node.randomness).max(1),
-                    queues.clone(),
-                    instant(),
-                );
-                leader.limiters.0.insert(
-                    hub,
-                    Running {
-                        limiter,
-                        waiters: BTreeMap::new(),
-                    },
-                );
-            }
-            let running = leader.limiters.0.get_mut(&hub).expect("just made sure");
-            let answer = running.limiter.report(report, instant());
-            running.wake_waiters();
-            let next_tick = running.limiter.next_tick();
+            let new_id = || fresh_number(&*self.shared.node.randomness).max(1);
+            let reported = leader
+                .limiters
+                .report(hub, report, &leader.definitions, new_id);
+            let Some((answer, next_tick)) = reported else {
+                return Ok(ReportResponse::Reopen { limiter: 0 });
+            };
             leader.tend_by(next_tick, notifications);
             Ok(answer)
         });
@@ -58,14 +39,7 @@ impl Partition {
     pub async fn await_permits(&self, hub: HubId, session: SessionId) {
         let (waiter, woken) = oneshot::channel();
         self.shared.with_leader(|leader, _, _| {
-            if let Some(running) = leader
-                .limiters
-                .0
-                .get_mut(&hub)
-                .filter(|it| !it.limiter.has_news(session))
-            {
-                running.waiters.insert(session, waiter);
-            }
+            leader.limiters.park(hub, session, waiter);
             Ok(())
         });
         drop(woken.await);

@@ -11,8 +11,9 @@ use longhaul_types::HubId;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::LimiterTransport;
-use crate::partition::Partition;
+use crate::core::Shared;
+use crate::diagnostics::Diagnostics;
+use crate::known_queues::LimiterTransport;
 
 /// Pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -33,14 +34,15 @@ const WANTING_DELAY: Duration = Duration::from_millis(1);
 const SERVED_DELAY: Duration = Duration::from_millis(20);
 
 /// The job for the sessions of one hub.
-pub(super) struct SessionJob {
-    pub(super) partition: Partition,
+pub(super) struct SessionJob<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) diagnostics: &'a Diagnostics,
     pub(super) hub: HubId,
     /// Notified when the gate has news. It also identifies this job there.
     pub(super) news: Arc<Notify>,
 }
 
-impl SessionJob {
+impl SessionJob<'_> {
     /// Opens one session after the other, until the leadership ends or the hub needs no limiter.
     pub(super) async fn run(self) {
         let mut limiter = 0;
@@ -48,11 +50,11 @@ impl SessionJob {
             if self.until_all_is_counted().await.is_none() {
                 return;
             }
-            let transport = self.partition.shared.node.task_queues.transport.get();
+            let transport = self.shared.node.task_queues.transport();
             // Without this, a deposed leader could tell a new limiter that the partition holds nothing.
-            let is_confirmed = limiter == 0 || self.partition.barrier().await.is_ok();
+            let is_confirmed = limiter == 0 || self.diagnostics.barrier().await.is_ok();
             let next = match transport.filter(|_| is_confirmed) {
-                Some(transport) => self.keep_session(&**transport, limiter).await,
+                Some(transport) => self.keep_session(transport, limiter).await,
                 None => limiter,
             };
             if std::mem::replace(&mut limiter, next) == next || next == 0 {
@@ -63,7 +65,7 @@ impl SessionJob {
 
     /// Runs `act` on the gate. Returns `None` if this job has to end.
     fn with_gate<R>(&self, act: impl FnOnce(&mut HubGate) -> Option<R>) -> Option<R> {
-        self.partition.shared.with_leader(|leader, _, _| {
+        self.shared.with_leader(|leader, _, _| {
             Ok(leader
                 .dispatcher
                 .gate_of(self.hub, &self.news)
@@ -73,7 +75,7 @@ impl SessionJob {
 
     async fn until_all_is_counted(&self) -> Option<()> {
         loop {
-            let is_counted = self.partition.shared.with_leader(|leader, _, _| {
+            let is_counted = self.shared.with_leader(|leader, _, _| {
                 let knows_leases = !leader.awaits_leases();
                 Ok(leader
                     .dispatcher
@@ -138,7 +140,7 @@ impl SessionJob {
 
     /// Follows the vacancies of an answer. The next report tells the limiter that the items of its lookups are loaded.
     async fn follow_vacancies(&self, vacancies: Vec<Vacancy>) -> Option<()> {
-        let (shared, mut left) = (&self.partition.shared, VecDeque::from(vacancies));
+        let (shared, mut left) = (self.shared, VecDeque::from(vacancies));
         while !left.is_empty() {
             let now = shared.now();
             shared.with_leader(|leader, tables, _| {
@@ -152,8 +154,9 @@ impl SessionJob {
     }
 
     fn open(&self, limiter: u64) -> Option<Report> {
-        let (range, now) = (self.partition.range(), self.partition.shared.now());
-        self.partition.shared.with_leader(|leader, tables, _| {
+        let range = *self.shared.range.read();
+        let now = self.shared.now();
+        self.shared.with_leader(|leader, tables, _| {
             Pager::new(&mut leader.dispatcher, tables, now).publish_crowded();
             leader.last_session += 1;
             let id = SessionId {

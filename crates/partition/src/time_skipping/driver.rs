@@ -1,6 +1,6 @@
 //! The task that surveys task hubs, moves their clocks, and fires the timers that are due by them.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use longhaul_engine::{Command, Reply};
@@ -8,13 +8,10 @@ use longhaul_types::HubId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::clocks::{Hub, TimeSkipping};
-use super::findings::DueTimer;
-use super::hub_clock::{JUMPS_MAX, Notice};
-use super::scan::with_survey;
+use super::scan::{Host, Replica, with_survey};
 use crate::errors::ProposeError;
-use crate::partition::Partition;
-use crate::partitions::{Partitions, WeakPartitions};
+use crate::hub_clocks::TimeSkipping;
+use crate::hub_clocks::findings::DueTimer;
 
 /// Maximum number of timers that one step fires.
 const FIRED_MAX: usize = 1_000;
@@ -25,20 +22,17 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// If surveys take longer than this, the driver pauses for as long, so that other tasks get the partitions' locks.
 const SLOW_SURVEYS: Duration = Duration::from_millis(2);
 
-/// Maximum pause between two checks of a task hub, which keeps the deadlines for distant timers in range.
-const PAUSE_MAX: Duration = Duration::from_secs(3_600);
-
 /// The outcome of a proposed command.
 type Outcome = oneshot::Receiver<Result<Reply, ProposeError>>;
 
 /// Drives the clocks of all task hubs. Never returns.
-pub(crate) async fn run(skipping: Arc<TimeSkipping>, partitions: WeakPartitions) {
+pub(crate) async fn run(skipping: Arc<TimeSkipping>, host: Weak<impl Host>) {
     loop {
         let began = Instant::now();
         let due = skipping.hubs_to_check(began);
-        let outcomes = match partitions.upgrade() {
-            Some(partitions) => {
-                let checked = due.into_iter().map(|hub| skipping.check(&partitions, hub));
+        let outcomes = match host.upgrade() {
+            Some(host) => {
+                let checked = due.into_iter().map(|hub| check(&skipping, &*host, hub));
                 Vec::from_iter(checked.flatten())
             }
             None => Vec::new(),
@@ -53,7 +47,7 @@ pub(crate) async fn run(skipping: Arc<TimeSkipping>, partitions: WeakPartitions)
         } else if took > SLOW_SURVEYS {
             sleep(took).await;
         }
-        let changed = skipping.changed.notified();
+        let changed = skipping.changed();
         match skipping.next_check() {
             Some(at) if at <= Instant::now() => tokio::task::yield_now().await,
             Some(at) => drop(timeout_at(at, changed).await),
@@ -62,88 +56,25 @@ pub(crate) async fn run(skipping: Arc<TimeSkipping>, partitions: WeakPartitions)
     }
 }
 
-impl TimeSkipping {
-    fn hubs_to_check(&self, now: Instant) -> Vec<HubId> {
-        let mut hubs = self.hubs.lock();
-        let due = hubs.iter_mut().filter_map(|(id, hub)| {
-            hub.check_at.take_if(|at| *at <= now)?;
-            Some(*id)
+/// Takes one step in a task hub, and schedules the next one. Returns the outcomes of the commands that fire its timers.
+fn check(skipping: &TimeSkipping, host: &impl Host, hub: HubId) -> Vec<Outcome> {
+    // Most changes of a task hub without requests need no survey.
+    if !skipping.needs_survey(hub, &*host.node().clock) {
+        return Vec::new();
+    }
+    with_survey(host, hub, |scanner| {
+        let due = skipping.step(hub, scanner.real, |extent, awaited| {
+            scanner.survey(extent, awaited)
         });
-        due.collect()
-    }
-
-    fn next_check(&self) -> Option<Instant> {
-        self.hubs.lock().values().filter_map(|it| it.check_at).min()
-    }
-
-    /// Takes one step in a task hub, and schedules the next one. Returns the outcomes of the commands that fire its timers.
-    fn check(&self, partitions: &Partitions, id: HubId) -> Vec<Outcome> {
-        {
-            // Most changes of a task hub without requests need no survey.
-            let (mut hubs, real) = (self.hubs.lock(), partitions.clock().now());
-            let hub = hubs.entry(id).or_default();
-            if hub.clock.wanted_survey(real).is_none() {
-                hub.check_after(hub.clock.pause(real, None));
-                return Vec::new();
-            }
-        }
-        with_survey(partitions, id, |scanner| {
-            let (mut hubs, real) = (self.hubs.lock(), scanner.real);
-            let hub = hubs.entry(id).or_default();
-            let Some(depth) = hub.clock.wanted_survey(real) else {
-                hub.check_after(hub.clock.pause(real, None));
-                return Vec::new();
-            };
-            let survey = scanner.survey((hub.clock.offset(), depth), &hub.clock.awaited());
-            let mut notices = Vec::new();
-            let has_jumped = hub.clock.step(real, &survey, &mut notices);
-            for notice in notices {
-                hub.announce(id, notice);
-            }
-            hub.check_after(match has_jumped || !survey.due.is_empty() {
-                true => Some(Duration::ZERO),
-                false => hub.clock.pause(real, survey.obstacle.as_ref()),
-            });
-            let first = &survey.due[..survey.due.len().min(FIRED_MAX)];
-            // One command fires its timers in the order of their creation.
-            let groups = first.chunk_by(|a, b| a.key == b.key && a.seq < b.seq);
-            groups.map(|it| fire(scanner.partitions, it)).collect()
-        })
-    }
-}
-
-impl Hub {
-    /// Schedules the next check, unless an earlier one is scheduled.
-    fn check_after(&mut self, pause: Option<Duration>) {
-        let at = pause.map(|it| Instant::now() + it.min(PAUSE_MAX));
-        self.check_at = self.check_at.into_iter().chain(at).min();
-    }
-
-    fn announce(&mut self, id: HubId, notice: Notice) {
-        match notice {
-            Notice::Advanced(number, outcome) => {
-                if let Some(caller) = self.callers.remove(&number) {
-                    // The caller may have gone.
-                    let _ = caller.send(outcome);
-                }
-            }
-            Notice::Exhausted(instance) => tracing::warn!(
-                hub = id.0,
-                %instance,
-                "the instance has not finished after {JUMPS_MAX} clock jumps, so this wait continues in real time; \
-                 to test an eternal orchestration, use `longhaul hub advance`"
-            ),
-            Notice::WorkerClock => tracing::warn!(
-                hub = id.0,
-                "time is not skipped in this task hub, because Durable Functions and Durable Task Framework workers use \
-                 their own clock"
-            ),
-        }
-    }
+        let first = &due[..due.len().min(FIRED_MAX)];
+        // One command fires its timers in the order of their creation.
+        let groups = first.chunk_by(|a, b| a.key == b.key && a.seq < b.seq);
+        groups.map(|it| fire(scanner.partitions, it)).collect()
+    })
 }
 
 /// Proposes to fire timers of one instance.
-fn fire(partitions: &[Partition], timers: &[DueTimer]) -> Outcome {
+fn fire(partitions: &[Replica], timers: &[DueTimer]) -> Outcome {
     let first = &timers[0];
     let command = Command::FireEarly {
         key: first.key.clone(),
@@ -152,7 +83,7 @@ fn fire(partitions: &[Partition], timers: &[DueTimer]) -> Outcome {
     };
     let (caller, outcome) = oneshot::channel();
     // If the queue rejects the command, it drops the caller.
-    let queue = &partitions[first.partition].handles.queue;
+    let queue = &partitions[first.partition].queue;
     drop(queue.push(command, Some(caller)));
     outcome
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_engine::dispatch::{turn_ready, will_be_suspended};
@@ -12,12 +13,11 @@ use longhaul_engine::instance::{Activity, Timer};
 use longhaul_engine::lists::map;
 use longhaul_engine::{Entity, InstanceKey, TableFault, Tables};
 use longhaul_types::{HubId, InstanceId, Timestamp};
-use parking_lot::MutexGuard;
 
-use super::findings::{Depth, DueTimer, HubScan, Obstacle};
-use crate::core::Core;
-use crate::partition::Partition;
-use crate::partitions::Partitions;
+use crate::command_queue::CommandQueue;
+use crate::core::{ReadGuard, Shared};
+use crate::hub_clocks::findings::{Depth, DueTimer, HubScan, Obstacle};
+use crate::node_context::NodeContext;
 
 /// Number of keys that are listed at a time.
 const PAGE_KEYS: usize = 64;
@@ -28,29 +28,45 @@ const MESSAGES_MAX: usize = 1_024;
 /// Number of an instance's timers among which [`longhaul_engine::Command::FireEarly`] searches. Later ones are found as these fire.
 const TIMERS_MAX: usize = 10_000;
 
+/// The parts of a replica that time skipping uses.
+pub(crate) struct Replica {
+    pub(crate) shared: Arc<Shared>,
+    /// Takes the commands that fire timers.
+    pub(crate) queue: Arc<CommandQueue>,
+}
+
+/// The node whose time is skipped.
+pub(crate) trait Host {
+    fn node(&self) -> &NodeContext;
+
+    /// Returns its current replicas, in the order of their partitions.
+    fn replicas(&self) -> Vec<Replica>;
+}
+
 /// Access to all partitions while they are locked.
 pub(super) struct Scanner<'a> {
-    pub(super) partitions: &'a [Partition],
+    pub(super) partitions: &'a [Replica],
     /// The real time.
     pub(super) real: Timestamp,
-    cores: Vec<MutexGuard<'a, Core>>,
+    cores: Vec<ReadGuard<'a>>,
     hub: HubId,
     has_worker_clock: bool,
 }
 
 /// Locks all partitions, and runs `act` before it releases them.
 pub(super) fn with_survey<R>(
-    partitions: &Partitions,
+    host: &impl Host,
     hub: HubId,
     act: impl FnOnce(&mut Scanner<'_>) -> R,
 ) -> R {
-    let streams = partitions.worker_streams().streams(Some(hub));
-    let hosted = partitions.all_hosted();
+    let streams = host.node().worker_streams.upgrade();
+    let streams = streams.map(|it| it.streams(Some(hub))).unwrap_or_default();
+    let hosted = host.replicas();
     // In the order of the ids. No other code holds two of these locks.
-    let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.lock()));
+    let cores = Vec::from_iter(hosted.iter().map(|it| it.shared.read()));
     let mut scanner = Scanner {
         partitions: &hosted,
-        real: partitions.clock().now(),
+        real: host.node().clock.now(),
         cores,
         hub,
         has_worker_clock: streams.iter().any(|it| it.spec.capabilities.computes_turns),
@@ -74,8 +90,8 @@ impl Scanner<'_> {
             awaited,
         };
         let count = self.cores.len();
-        let is_ready = |core: &MutexGuard<'_, Core>| {
-            core.leader.is_some() && usize::from(core.tables.partition().map.count()) <= count
+        let is_ready = |core: &ReadGuard<'_>| {
+            core.leader().is_some() && usize::from(core.tables().partition().map.count()) <= count
         };
         if count == 0 || !self.cores.iter().all(is_ready) {
             reader.block(Obstacle::Partition);
@@ -88,7 +104,7 @@ impl Scanner<'_> {
         for reads_messages in [false, true] {
             for (index, core) in self.cores.iter_mut().enumerate() {
                 let read = match reads_messages {
-                    false => reader.read_records(index, &mut core.tables),
+                    false => reader.read_records(index, core.parts().0),
                     true => reader.read_messages(core),
                 };
                 if let Err(fault) = read {
@@ -214,9 +230,9 @@ impl Reader<'_> {
     }
 
     /// Looks for undelivered messages. A message counts as delivered only after its target has applied it.
-    fn read_messages(&mut self, core: &mut Core) -> Result<(), TableFault> {
-        let Core { tables, leader, .. } = core;
-        let Some(leader) = leader.as_ref().filter(|_| self.survey.obstacle.is_none()) else {
+    fn read_messages(&mut self, core: &mut ReadGuard<'_>) -> Result<(), TableFault> {
+        let (tables, leader) = core.parts();
+        let Some(leader) = leader.filter(|_| self.survey.obstacle.is_none()) else {
             return Ok(());
         };
         for target in leader.outbox.keys() {

@@ -202,6 +202,7 @@ async fn one_command_deletes_only_a_few_of_them_if_it_reads_their_payloads() {
             true => partition.remove_hub(HUB).await.expect("removed"),
             false => drop(
                 partition
+                    .purger()
                     .purge_ended(&ended, &crate::retention::NeedsNothing, &|_| true)
                     .await
                     .expect("purged"),

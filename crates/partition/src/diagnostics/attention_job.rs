@@ -5,11 +5,11 @@ use std::time::Duration;
 use longhaul_engine::Tables;
 use tokio::time::Instant;
 
-use super::{LeaderView, PAGE_PAUSE, pause_after};
-use crate::diagnostics::Diagnostics;
+use super::handle::Diagnostics;
+use crate::attention::{LeaderView, PAGE_PAUSE, pause_after};
 
 /// How often the leader examines the histories that it has marked, unless a request does so earlier.
-pub(super) const EXAMINE_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const EXAMINE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Examines the marked histories, and finishes the survey that a request has begun.
 pub(crate) async fn run(diagnostics: Diagnostics) {
@@ -20,8 +20,8 @@ pub(crate) async fn run(diagnostics: Diagnostics) {
             () = tokio::time::sleep(EXAMINE_INTERVAL) => {}
         }
         let attention_scans = |leader: &mut LeaderView<'_>, tables: &mut dyn Tables| {
-            Ok(leader.attention_scans.running.is_some()
-                && diagnostics.summarize(leader, tables)?.is_none())
+            Ok(leader.attention_scans.is_running()
+                && diagnostics.scanner().summarize(leader, tables)?.is_none())
         };
         while diagnostics.with_attention(|leader, tables| attention_scans(leader, tables))
             == Some(true)
@@ -43,7 +43,9 @@ pub(crate) async fn run(diagnostics: Diagnostics) {
         }
         if let Some(Some(term)) = read_in {
             diagnostics.with_attention(|leader, _| {
-                leader.attention_scans.has_examined |= has_read(leader) == Some(term);
+                if has_read(leader) == Some(term) {
+                    leader.attention_scans.note_examined();
+                }
                 Ok(())
             });
         }

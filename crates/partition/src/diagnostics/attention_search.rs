@@ -6,10 +6,8 @@ use longhaul_engine::query::TimePosition;
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 
-use super::LeaderView;
-use super::PAGE_PAUSE;
-use super::scan::AttentionScan;
-use crate::diagnostics::Diagnostics;
+use super::handle::Diagnostics;
+use crate::attention::{AttentionScan, LeaderView, PAGE_PAUSE};
 use crate::errors::ReadError;
 
 /// How often a search checks whether the leader knows all flags.
@@ -23,7 +21,7 @@ const WALK: (usize, usize) = (512, 20);
 
 impl Diagnostics {
     /// Runs a search that selects instances by their flags.
-    pub(crate) async fn search_flagged(
+    pub(super) async fn search_flagged(
         &self,
         wanted: InstanceSearch,
         direction: Direction,
@@ -76,7 +74,8 @@ impl Diagnostics {
                 .await?;
             let keys = Vec::from_iter(walked.found.iter().map(|it| it.key.clone()));
             let selected = self.with_survey(wanted, &keys, |leader, survey| {
-                let is_selected = |view: &mut InstanceView| survey.selects(leader, view);
+                let is_selected =
+                    |view: &mut InstanceView| survey.selects(leader.flag_inputs(), view);
                 Vec::from_iter(walked.found.extract_if(.., is_selected))
             })?;
             if let Some(selected) = selected {
@@ -103,10 +102,10 @@ impl Diagnostics {
         let mut keys = Vec::new();
         while keys.len() <= LISTED_MAX {
             let read = self.with_attention(|leader, _| {
-                let has_more = survey.read_page(leader, |key, _| keys.push(key))?;
+                let has_more = survey.read_page(leader.flag_inputs(), |key, _| keys.push(key))?;
                 Ok((
                     has_more,
-                    survey.is_complete(leader) && survey.selects_only_flagged(),
+                    leader.is_complete(&survey) && survey.selects_only_flagged(),
                 ))
             });
             let (has_more, is_complete) = read.ok_or_else(|| self.not_leading())?;
@@ -128,12 +127,13 @@ impl Diagnostics {
     ) -> Result<Option<R>, ReadError> {
         let read = self.with_attention(|leader, tables| {
             let selected = (Some(wanted.hub), &wanted.attention);
-            self.survey_of((leader, tables), selected, keys, |leader, survey| {
-                if survey.is_outdated(leader) {
-                    return Err(ReadError::Outdated);
-                }
-                Ok(survey.is_complete(leader).then(|| read(leader, survey)))
-            })
+            self.scanner()
+                .survey_of((leader, tables), selected, keys, |leader, survey| {
+                    if leader.is_outdated(&survey) {
+                        return Err(ReadError::Outdated);
+                    }
+                    Ok(leader.is_complete(&survey).then(|| read(leader, survey)))
+                })
         });
         read.ok_or_else(|| self.not_leading())?
     }

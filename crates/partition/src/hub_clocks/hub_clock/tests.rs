@@ -3,8 +3,8 @@
 use longhaul_types::ExecutionId;
 
 use super::*;
+use crate::hub_clocks::findings::DueTimer;
 use crate::testing::key;
-use crate::time_skipping::findings::DueTimer;
 
 const REAL: Timestamp = Timestamp::EPOCH;
 const HOUR: Duration = Duration::from_secs(3_600);

@@ -31,7 +31,7 @@ pub enum Obstacle {
 
 /// How much of a task hub a survey reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Depth {
+pub(crate) enum Depth {
     /// It ends at the first obstacle.
     UntilBusy,
     /// It reads all timers.
@@ -40,29 +40,29 @@ pub(super) enum Depth {
 
 /// A timer that is due by its task hub's clock.
 #[derive(Clone, Debug)]
-pub(super) struct DueTimer {
-    /// Index of its partition in [`super::scan::Scanner::partitions`].
-    pub(super) partition: usize,
-    pub(super) key: InstanceKey,
-    pub(super) execution: ExecutionId,
-    pub(super) seq: u64,
-    pub(super) timer_id: i32,
-    pub(super) fire_at: Timestamp,
+pub(crate) struct DueTimer {
+    /// Index of its partition among those that were scanned.
+    pub(crate) partition: usize,
+    pub(crate) key: InstanceKey,
+    pub(crate) execution: ExecutionId,
+    pub(crate) seq: u64,
+    pub(crate) timer_id: i32,
+    pub(crate) fire_at: Timestamp,
 }
 
 /// The state of a task hub at one moment.
 #[derive(Debug, Default)]
-pub(super) struct HubScan {
+pub(crate) struct HubScan {
     /// `None` if the task hub is idle.
-    pub(super) obstacle: Option<Obstacle>,
+    pub(crate) obstacle: Option<Obstacle>,
     /// Whether all records were read. This is always so if the task hub is idle.
-    pub(super) is_complete: bool,
+    pub(crate) is_complete: bool,
     /// The timers that are due, in the order in which they fire.
-    pub(super) due: Vec<DueTimer>,
+    pub(crate) due: Vec<DueTimer>,
     /// The earliest due time of all timers.
-    pub(super) first_timer: Option<Timestamp>,
+    pub(crate) first_timer: Option<Timestamp>,
     /// The same without suspended instances, which a timer does not wake.
-    pub(super) first_waking_timer: Option<Timestamp>,
+    pub(crate) first_waking_timer: Option<Timestamp>,
     /// The awaited instances that skipping can bring closer to their end: they exist, have started, and are not suspended.
-    pub(super) running: BTreeSet<InstanceId>,
+    pub(crate) running: BTreeSet<InstanceId>,
 }
