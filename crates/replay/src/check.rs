@@ -89,7 +89,7 @@ impl Check {
             State::Ended => self.report.ended += 1,
             State::Completed => self.check_completed(&export, &history, source).await?,
             State::Settled | State::Unsettled => {
-                // An answer without a token names only its instance.
+                // A completion without a token names only its instance.
                 let is_twin = self.batch.iter().any(|it| it.instance == history.instance);
                 if is_twin || self.batch.len() == TURNS_MAX || self.batch_bytes >= BATCH_BYTES_MAX {
                     self.run_batch().await?;
@@ -162,7 +162,7 @@ impl Check {
         turns.retain(|(history, _)| !self.gives_up(history));
         let histories = Vec::from_iter(turns.iter().map(|(history, _)| *history));
         let replies = self.worker.run(&histories, form).await?;
-        let mut answered = Vec::new();
+        let mut replayed = Vec::new();
         for ((history, known), mut reply) in turns.into_iter().zip(replies) {
             if matches!(reply, Reply::Lost(_)) {
                 if self.gives_up(history) {
@@ -171,9 +171,9 @@ impl Check {
                 reply = self.alone(history, form).await?;
                 *self.losses_like(history) += usize::from(matches!(reply, Reply::Lost(_)));
             }
-            answered.push((history, known, reply));
+            replayed.push((history, known, reply));
         }
-        Ok(answered)
+        Ok(replayed)
     }
 
     async fn alone(&mut self, history: &History, form: Form) -> Result<Reply, Error> {

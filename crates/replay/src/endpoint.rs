@@ -1,6 +1,6 @@
 //! The gRPC port on loopback that the program takes for its server.
 //!
-//! It serves the calls that a worker needs for turns. Every other call is held without an answer, because programs with
+//! It serves the calls that a worker needs for turns. Every other call is held without a response, because programs with
 //! a client usually end at an error.
 
 use std::collections::{BTreeSet, HashMap};
@@ -111,7 +111,7 @@ impl Endpoint {
             let listener = tokio::net::TcpListener::from_std(listener.try_clone()?)?;
             let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
             let service = service.clone();
-            let service = service_fn(move |call| service.clone().answer(call));
+            let service = service_fn(move |call| service.clone().respond(call));
             servers.spawn(Server::builder().serve_with_incoming(service, incoming));
         }
         Ok(Calls {
@@ -133,7 +133,7 @@ impl Endpoint {
 }
 
 impl Service {
-    async fn answer(self, call: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
+    async fn respond(self, call: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
         let path = call.uri().path().to_owned();
         Ok(match path.trim_start_matches("/TaskHubSidecarService/") {
             "Hello" => {
@@ -160,7 +160,7 @@ impl Service {
         })
     }
 
-    /// Passes a call on, and answers with an empty message.
+    /// Passes a call on, and responds with an empty message.
     async fn pass(self, call: Call) -> Result<Response<()>, Status> {
         let sent = self.calls.send(call).await;
         sent.map(Response::new)

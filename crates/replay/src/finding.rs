@@ -54,7 +54,7 @@ pub(crate) enum Kind {
     OtherTime,
 }
 
-/// The first place where the code leaves the history.
+/// The first point at which the code leaves the history.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) struct Difference {
     /// The position among the steps of the history, from 1. Ids begin differently in each SDK.

@@ -69,7 +69,7 @@ pub(crate) enum Step<'a> {
     Activity(Call<'a>),
     Child(Call<'a>),
     Timer(Option<Timestamp>),
-    /// A message to an entity or another instance. SDKs need its event to recognise the answer, so no form hides it.
+    /// A message to an entity or another instance. SDKs need its event to recognize the response, so no form hides it.
     Message,
 }
 
@@ -104,6 +104,16 @@ impl History {
             _ => None,
         });
         results.collect()
+    }
+
+    /// Returns the input of the orchestration.
+    pub(crate) fn input(&self) -> Option<&str> {
+        self.events
+            .iter()
+            .find_map(|event| match event.event_type.as_ref()? {
+                EventType::ExecutionStarted(start) => start.input.as_deref(),
+                _ => None,
+            })
     }
 
     /// Returns all data that the orchestration has received, as one text; `None` if some of it is stored elsewhere.

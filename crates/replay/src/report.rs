@@ -333,7 +333,7 @@ impl Report {
             .iter_mut()
             .filter_map(|it| it.changed_input.as_mut())
         {
-            totals.agreement.add_changed(changed);
+            totals.agreement.add_changed(history, changed);
         }
         self.has_messages |= history.has_messages();
         for finding in findings {

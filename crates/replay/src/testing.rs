@@ -57,6 +57,14 @@ pub(crate) fn history(words: &str) -> History {
     Export::parse(&export(words)).expect("a history").history()
 }
 
+/// Returns the history of an instance that was started with `input`.
+pub(crate) fn history_with_input(input: &str, words: &str) -> History {
+    let input = json!({ "text": input, "bytes": input.len(), "external": false });
+    let start = r#""type":"ExecutionStarted""#;
+    let export = export(words).replacen(start, &format!(r#"{start},"input":{input}"#), 1);
+    Export::parse(&export).expect("a history").history()
+}
+
 pub(crate) fn reply(words: &str) -> Reply {
     match words {
         "excluded" => Reply::Excluded,

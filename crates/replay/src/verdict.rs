@@ -242,8 +242,8 @@ fn first_difference(
         })
 }
 
-/// Looks for a call that the code has, with its input, at another place than the history. That call gets the result of
-/// its new place, which does no harm to this instance if both results are equal.
+/// Looks for a call that the code has, with its input, at another position than in the history. That call gets the result of
+/// its new position, which does no harm to this instance if both results are equal.
 fn find_moved(history: &History, asked: &Steps<'_>) -> Option<Finding> {
     let (recorded, results) = (history.steps(), history.results());
     let [old, new] = [&recorded, asked].map(|steps| {

@@ -51,7 +51,7 @@ pub struct Config {
     pub allowed_ports: Vec<u16>,
     /// Time in which a worker must ask for work items.
     pub connect_timeout: Duration,
-    /// Time in which it must answer one of its turns.
+    /// Time in which it must complete one of its turns.
     pub turn_timeout: Duration,
     /// Whether reports and errors may contain real data: payloads, keys of maps, error messages and the program's output.
     pub shows_data: bool,
@@ -86,12 +86,12 @@ struct Turn<'a> {
     /// The completion token, while a worker has it.
     token: Option<String>,
     bytes: usize,
-    /// The parts of the answer so far. .NET and Java divide large ones.
+    /// The parts of the completion so far. .NET and Java divide large ones.
     actions: Vec<OrchestratorAction>,
     reply: Option<Reply>,
 }
 
-/// The reason why the remaining turns get no answer.
+/// The reason why the remaining turns get no reply.
 enum Interruption {
     Ended(ExitStatus),
     StreamClosed,
@@ -139,7 +139,7 @@ impl Worker {
         self.endpoint.held()
     }
 
-    /// Runs turns of different instances at once. If one of them crashes or blocks the program, all unanswered ones are lost.
+    /// Runs turns of different instances at once. If one of them crashes or blocks the program, all pending ones are lost.
     pub(crate) async fn run(
         &mut self,
         histories: &[&History],
@@ -166,7 +166,7 @@ impl Worker {
             .await;
         running.program.check_connections()?;
         self.note_activities(&turns);
-        let unanswered = match exchanged {
+        let missing = match exchanged {
             Ok(()) => {
                 self.running = Some(running);
                 for turn in turns.iter_mut().filter(|it| it.stream == 0) {
@@ -189,7 +189,7 @@ impl Worker {
         };
         let replies = turns.into_iter().map(|turn| turn.reply);
         Ok(replies
-            .map(|it| it.unwrap_or_else(|| unanswered.clone()))
+            .map(|it| it.unwrap_or_else(|| missing.clone()))
             .collect())
     }
 
@@ -270,7 +270,7 @@ impl Running {
         &mut self,
         turns: &mut [Turn<'_>],
         form: Form,
-        patience: Duration,
+        stall_timeout: Duration,
     ) -> Result<(), Interruption> {
         self.calls.streamed.lock().clear();
         // Time counts from the last progress, because some SDKs run their turns one after another.
@@ -306,7 +306,7 @@ impl Running {
                 if closed_at.get_or_insert_with(Instant::now).elapsed() > EXIT_WAIT {
                     return Err(Interruption::StreamClosed);
                 }
-            } else if !is_idle && progress_at.elapsed() > patience {
+            } else if !is_idle && progress_at.elapsed() > stall_timeout {
                 return Err(Interruption::Silence);
             }
         }

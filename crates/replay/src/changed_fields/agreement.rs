@@ -10,8 +10,9 @@ use super::{
 };
 use crate::history::{History, Step};
 
-/// Number of different inputs that must agree on a key with [`Trust::IfCommon`].
-const COMMON_INPUTS: usize = 5;
+/// Numbers of instances with different data that must agree on a key with [`Trust::Unrelated`] and [`Trust::Received`].
+const INSTANCES_FOR_UNRELATED: usize = 2;
+const INSTANCES_FOR_RECEIVED: usize = 5;
 /// Maximum numbers of steps, and of objects in the input of each. The keys of further ones are hidden.
 const STEPS_MAX: usize = 200;
 const OBJECTS_MAX: usize = 200;
@@ -29,8 +30,8 @@ struct Evidence {
     new: Shape,
     /// The highest trust in each key, by its path. A key that all instances have is not the data of only some of them.
     trust: BTreeMap<String, Trust>,
-    /// Hashes of up to [`COMMON_INPUTS`] new inputs.
-    inputs: BTreeSet<u64>,
+    /// Hashes of the data of up to [`INSTANCES_FOR_RECEIVED`] instances: the orchestration's input and the step's new one.
+    instances: BTreeSet<u64>,
 }
 
 /// The keys of the objects at each path; `None` if they differ, as those of maps do.
@@ -51,16 +52,18 @@ impl Agreement {
         }
     }
 
-    /// Adds a changed input, after the history that it belongs to.
-    pub(crate) fn add_changed(&mut self, changed: &mut ChangedInput) {
+    /// Adds a changed input, after the `history` that it belongs to.
+    pub(crate) fn add_changed(&mut self, history: &History, changed: &mut ChangedInput) {
         let (Some(input), Some(evidence)) = (changed.new.take(), self.evidence(&changed.step))
         else {
             return;
         };
         evidence.new.add(String::new(), &input);
-        if evidence.inputs.len() < COMMON_INPUTS {
+        if evidence.instances.len() < INSTANCES_FOR_RECEIVED {
             let hasher = BuildHasherDefault::<DefaultHasher>::new();
-            evidence.inputs.insert(hasher.hash_one(&input));
+            evidence
+                .instances
+                .insert(hasher.hash_one((history.input(), &input)));
         }
         for segments in &changed.paths {
             evidence.add_trust(segments);
@@ -101,12 +104,12 @@ impl Evidence {
     }
 
     fn is_field(&self, object: &str, key: &str) -> bool {
-        let needed = match self.inputs.len() < COMMON_INPUTS {
-            true => Trust::Full,
-            false => Trust::IfCommon,
+        let needed = match self.trust.get(&key_path(object, key)) {
+            Some(Trust::Unrelated) => INSTANCES_FOR_UNRELATED,
+            Some(Trust::Received) => INSTANCES_FOR_RECEIVED,
+            Some(Trust::None) | None => return false,
         };
-        let trust = self.trust.get(&key_path(object, key));
-        looks_like_name(key) && self.agrees_on(object) && trust.is_some_and(|it| *it >= needed)
+        looks_like_name(key) && self.agrees_on(object) && self.instances.len() >= needed
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::testing::history;
+use crate::testing::history_with_input;
 
 /// The text that an instance has received, and the old and new input of its step.
 type Instance<'a> = (&'a str, Value, Value);
@@ -12,16 +12,23 @@ type Instance<'a> = (&'a str, Value, Value);
 fn named<'a>(instances: impl IntoIterator<Item = Instance<'a>>) -> String {
     let (mut agreement, mut first) = (Agreement::default(), None);
     for (received, old, new) in instances {
-        agreement.add_recorded(&history(&format!("act:A:{old}")));
+        let history = history_with_input(received, &format!("act:A:{old}"));
+        agreement.add_recorded(&history);
         if old != new {
             let mut changed = ChangedInput::new("A", &[Some(old), Some(new)], Some(received));
-            agreement.add_changed(&mut changed);
+            agreement.add_changed(&history, &mut changed);
             first.get_or_insert(changed);
         }
     }
     let text = agreement.without_data(&first.expect("a changed input"));
     let fields = text.trim_start_matches("input of `A` changed");
     fields.trim_start_matches(" in ").to_owned()
+}
+
+/// Returns the fields that are named if a second instance differs only in a part of its input that the step does not use.
+fn named_for_two((received, old, new): Instance<'_>) -> String {
+    let other = format!("{received} 0");
+    named([(received, old.clone(), new.clone()), (&other, old, new)])
 }
 
 fn with_key<'a>(received: &'a str, key: &str) -> Instance<'a> {
@@ -38,14 +45,17 @@ fn fields_of_the_code_are_named_and_received_keys_are_not() {
         let by = json!({ "ada": number, "jo@example.com": number });
         json!({ "size": number, "same": 1, "items": [{ "card": number }], "by": by })
     };
-    let fields = |received| named([(received, input(1), input(2))]);
+    let fields = |received| named_for_two((received, input(1), input(2)));
     assert_eq!(fields(r#"{"who": "Ada"}"#), "by.*, items[].card, size");
     assert_eq!(fields("ada size"), "by.*, items[].card, *");
 
-    let mut changed = ChangedInput::new("A", &[1, 2].map(|it| Some(input(it))), None);
+    let changed = ChangedInput::new("A", &[1, 2].map(|it| Some(input(it))), None);
     let mut agreement = Agreement::default();
-    agreement.add_recorded(&history(&format!("act:A:{}", input(1))));
-    agreement.add_changed(&mut changed);
+    for start in ["1", "2"] {
+        let history = history_with_input(start, &format!("act:A:{}", input(1)));
+        agreement.add_recorded(&history);
+        agreement.add_changed(&history, &mut changed.clone());
+    }
     assert_eq!(agreement.without_data(&changed), "input of `A` changed");
     assert_eq!(
         changed.with_data(),
@@ -71,36 +81,46 @@ fn keys_that_are_made_of_received_data_are_hidden() {
     for (received, keys) in cases {
         for key in keys {
             let instance = (received, json!({ *key: 1 }), json!({ *key: 2 }));
-            assert_eq!(named([instance]), "", "{key}");
+            assert_eq!(named_for_two(instance), "", "{key}");
         }
     }
-    assert_eq!(named([with_key(mail, "pageSize")]), "by.pageSize");
+    assert_eq!(named_for_two(with_key(mail, "pageSize")), "by.pageSize");
 }
 
 #[test]
-fn keys_on_which_instances_disagree_are_hidden() {
+fn a_key_is_hidden_unless_instances_with_different_data_agree_on_it() {
     // Nothing recognizes `nqn` as `ada` in ROT13.
     let [ada, carl] = [with_key("ada", "nqn"), with_key("carl", "pney")];
-    assert_eq!(named([ada.clone()]), "by.nqn");
-    assert_eq!(named([ada.clone(), carl.clone()]), "by.*");
-    assert_eq!(named([ada.clone(), ("", carl.1.clone(), carl.1)]), "by.*");
-    assert_eq!(named([ada.clone(), ("", ada.1, carl.2)]), "by.*");
+    assert_eq!(named([ada.clone()]), "");
+    assert_eq!(named(vec![ada.clone(); 10]), "");
+    assert_eq!(named([ada.clone(), with_key("carl", "nqn")]), "by.nqn");
+
+    let bob = with_key("bob", "nqn");
+    let with = |third| named([ada.clone(), bob.clone(), third]);
+    assert_eq!(with(carl.clone()), "by.*");
+    assert_eq!(with(("", carl.1.clone(), carl.1)), "by.*");
+    assert_eq!(with(("", ada.1.clone(), carl.2)), "by.*");
 }
 
 #[test]
-fn an_object_that_looks_like_a_map_has_its_keys_hidden() {
+fn derived_keys_are_hidden_in_objects_of_every_shape() {
+    type Change = fn(&str) -> [Value; 2];
     #[rustfmt::skip]
-    let cases = [
-        (json!({ "nqn": 1 }), json!({ "pney": 1 }), "by.*"),
-        (json!({}), json!({ "nqn": 1 }), "by.*"),
-        (json!({ "nqn": 1, "ada": 1 }), json!({ "nqn": 2, "ada": 1 }), "by.*"),
-        (json!({ "nqn": 1, "a@b": 1 }), json!({ "nqn": 2, "a@b": 1 }), "by.*"),
-        (json!([{ "nqn": 1 }, { "pney": 1 }]), json!([{ "nqn": 2 }, { "pney": 1 }]), "by[].*"),
-        (json!({ "ada": { "nqn": 1 } }), json!({ "ada": { "nqn": 2 } }), "by.*"),
+    let cases: [(Change, &str); 6] = [
+        (|key| [json!({ "all": 1 }), json!({ "all": 1, key: true })], "by.*"),
+        (|key| [json!({ key: 1 }), json!({ "all": 1 })], "by.*"),
+        (|key| [json!({}), json!({ key: 1 })], "by.*"),
+        (|key| [1, 2].map(|it| json!({ key: it, "a@b": 1 })), "by.*"),
+        (|key| [1, 2].map(|it| json!([{ key: it }, { "all": 1 }])), "by[].*"),
+        (|key| [1, 2].map(|it| json!({ key: { "all": it } })), "by.*"),
     ];
-    for (old, new, expected) in cases {
-        let instance = ("ada", json!({ "by": old }), json!({ "by": new }));
-        assert_eq!(named([instance]), expected, "{new}");
+    for (change, expected) in cases {
+        let instances = [("zebrafish", "hsifarbez"), ("octopus", "supotco")].map(|(word, key)| {
+            let [old, new] = change(key).map(|it| json!({ "by": it }));
+            (word, old, new)
+        });
+        assert_eq!(named([instances[0].clone()]), "", "{instances:?}");
+        assert_eq!(named(instances.clone()), expected, "{instances:?}");
     }
 }
 

@@ -115,11 +115,11 @@ impl Export {
         let last_step = earlier.iter().rposition(|it| self.is_step(it));
         let failures = self.lines.iter().enumerate();
         let failures = failures.filter(|(_, it)| it.failure.is_some() && !is_end(it));
-        let unanswered = failures.clone().find(|(index, _)| Some(*index) > last_step);
+        let unhandled = failures.clone().find(|(index, _)| Some(*index) > last_step);
         let repeated = failures
             .clone()
             .rfind(|(_, it)| messages(it).any(|error| own.iter().any(|own| own.contains(error))));
-        let (index, _) = unanswered
+        let (index, _) = unhandled
             .into_iter()
             .chain(repeated)
             .min_by_key(|it| it.0)?;

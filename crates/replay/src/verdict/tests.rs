@@ -186,7 +186,10 @@ fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
 fn a_changed_input_keeps_its_values_out_of_the_details() {
     let found = findings(r#"act:a:{"size":1}"#, r#"act:a:{"size":2}"#, "").remove(0);
     let mut report = Report::default();
-    report.add(&history(r#"act:a:{"size":1}"#), vec![found.clone()]);
+    for input in ["1", "2"] {
+        let history = crate::testing::history_with_input(input, r#"act:a:{"size":1}"#);
+        report.add(&history, vec![found.clone()]);
+    }
     let details = |report: &Report| report.json(Policy::default())["items"][0]["details"].clone();
     assert_eq!(
         details(&report),
@@ -231,7 +234,13 @@ fn a_report_contains_real_data_only_on_request() {
     for (words, to_bare, to_whole) in cases {
         let history = history(&planted(words));
         let mut report = Report::default();
-        report.add(&history, judged(&history, &to_bare, || to_whole));
+        let findings = judged(&history, &to_bare, || to_whole);
+        report.add(&history, findings.clone());
+        // Keys are only named if a second instance has them too.
+        report.add(
+            &crate::testing::history_with_input("2", &planted(words)),
+            findings,
+        );
         for shows_data in [false, true] {
             report.shows_data = shows_data;
             let json = report.json(Policy::default()).to_string();

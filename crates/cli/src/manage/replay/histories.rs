@@ -254,7 +254,7 @@ impl<'a> Histories<'a> {
                 Err(failure) if failure.kind == FailureKind::Unreachable && self.count > 0 => {
                     tokio::time::sleep(self.retry_pause).await;
                 }
-                answered => return answered,
+                result => return result,
             }
         }
         request().await
