@@ -30,7 +30,7 @@ use crate::machine::Machine;
 use crate::peer_port::PeerPort;
 
 /// Interval of the log lines that say what the start waits for.
-const LOG_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The ports of this node.
 pub struct Endpoints {

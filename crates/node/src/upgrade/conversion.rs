@@ -10,25 +10,22 @@ use anyhow::{Context, bail};
 use futures::future::join_all;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_cluster::meta;
-use longhaul_peer::{Class, Links, OpenError, Rejection};
+use longhaul_peer::{BackoffConfig, Class, Links, OpenError, Rejection};
 use longhaul_types::{NodeId, Release};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::data_dir::DataDir;
 use crate::formats::Formats;
-use crate::membership::Member;
+use crate::membership::{LOG_INTERVAL, Member};
 
-/// How long another node has to answer. It is longer than the wait after a rejected link.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for a call to another node, in addition to the backoff after a rejected link.
+const RESPONSE_TIME: Duration = Duration::from_secs(5);
 
-/// How long a running member may take to call this node, including its wait after a rejected link.
-const CALL_WAIT: Duration = Duration::from_secs(6);
+/// Time for a running member to call this node, in addition to that backoff.
+const CALL_TIME: Duration = Duration::from_secs(1);
 
 /// Pause between two rounds of calls.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
-
-/// Interval of the log lines that say what the conversion waits for.
-const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The result of a call to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +93,7 @@ pub(crate) async fn unless_older<T>(
 async fn wait_for_majority(member: &Member, stored: Option<&Catalog>, links: &dyn Links) {
     if stored.is_none() || member.locate_others(stored).is_empty() {
         // A killed node's file may lack the nodes that joined last. They know this one, and call it.
-        sleep(CALL_WAIT).await;
+        sleep(BackoffConfig::default().rejected + CALL_TIME).await;
     }
     let mut logged = Instant::now();
     loop {
@@ -124,14 +121,15 @@ async fn wait_for_majority(member: &Member, stored: Option<&Catalog>, links: &dy
     }
 }
 
-/// Counts the members, without those that have lost their data and will never answer.
+/// Counts the members, without those that have lost their data and will never respond.
 fn count_members(catalog: &Catalog) -> usize {
     let members = catalog.members.present();
     members.filter(|(_, it)| it.replaced_by.is_none()).count()
 }
 
 async fn probe(links: &dyn Links, node: NodeId) -> Probe {
-    match timeout(ANSWER_TIMEOUT, links.open(node, Class::Raft)).await {
+    let limit = BackoffConfig::default().rejected + RESPONSE_TIME;
+    match timeout(limit, links.open(node, Class::Raft)).await {
         Ok(Ok(_)) => Probe::Compatible,
         Ok(Err(OpenError::Rejected { rejection, .. })) if rejection.is_about_versions() => {
             Probe::Rejected
