@@ -1,9 +1,9 @@
 //! Finds the instances that need attention. Only the leader does that, in memory; nothing is replicated or stored.
 //!
 //! ```text
-//!   turn committed ─► marked, if it shows a setback ─► history examined ─► signs ─┐
-//!   status changed ───────────────────────────────────────────────────────► signs ─┼─► flag of an instance ─► survey
-//!   dispatcher: held and rejected items, long leases, classes without a worker ─────┘
+//!   turn committed ─► marked, if it may need attention ─► history examined ─► symptoms ─┐
+//!   status changed ─────────────────────────────────────────────────────────► symptoms ─┼─► flag of an instance ─► scan
+//!   dispatcher: held and rejected items, long leases, classes without a worker ─────────┘
 //! ```
 //!
 //! All work that grows with the number of instances is done in pages, between which commands get the partition's lock. The
@@ -44,7 +44,7 @@ pub(crate) fn pause_after(page: Duration) -> Duration {
     (page * PAUSE_FACTOR).min(PAUSE_MAX)
 }
 
-/// The leader's survey of all instances, which all requests for the summary share.
+/// The leader's scan of all instances, which all requests for the summary share.
 #[derive(Debug)]
 pub(crate) struct AttentionScans {
     led_since: Instant,
@@ -52,9 +52,9 @@ pub(crate) struct AttentionScans {
     pauses_changed: BTreeMap<HubId, Instant>,
     /// Whether the histories from before this leadership have been examined.
     has_examined: bool,
-    /// Whether the workers of other nodes were known when the last survey began.
+    /// Whether the workers of other nodes were known when the last scan began.
     knows_workers: bool,
-    /// The survey in progress, its result so far, and for how long it has held the lock.
+    /// The scan in progress, its result so far, and for how long it has held the lock.
     running: Option<(AttentionScan, Summary, Duration)>,
     last: Option<FinishedScan>,
 }
@@ -80,7 +80,7 @@ impl Default for AttentionScans {
 }
 
 impl AttentionScans {
-    /// Follows a change of the task queues, after which neither the last result nor the running survey is used.
+    /// Follows a change of the task queues, after which neither the last result nor the running scan is used.
     pub(crate) fn follow_task_queues(&mut self, old: &Definitions, new: &Definitions) {
         let pauses = |of: &Arc<HubQueues>| {
             let paused = of.all().filter(|it| it.definition.pause.is_some());
@@ -97,7 +97,7 @@ impl AttentionScans {
         (self.last, self.running) = (None, None);
     }
 
-    /// Returns whether the shared survey has begun and has pages left.
+    /// Returns whether the shared scan has begun and has pages left.
     pub(crate) fn is_running(&self) -> bool {
         self.running.is_some()
     }
@@ -117,14 +117,14 @@ impl AttentionScans {
         (asked_at < last.at + last.reused_for).then(|| last.summary.clone())
     }
 
-    /// Returns the last result if it has only just expired. Callers that poll then never wait for a long survey, and a caller
+    /// Returns the last result if it has only just expired. Callers that poll then never wait for a long scan, and a caller
     /// that comes after a pause gets no outdated count.
     pub(crate) fn recent(&self) -> Option<Arc<Summary>> {
         let last = self.last.as_ref()?;
         (last.at.elapsed() < last.reused_for * 3 / 2).then(|| last.summary.clone())
     }
 
-    /// Returns the instances that the running survey has counted so far.
+    /// Returns the instances that the running scan has counted so far.
     pub(crate) fn so_far(&self) -> Option<Arc<Summary>> {
         let (_, summary, _) = self.running.as_ref()?;
         Some(Arc::new(Summary {
@@ -162,23 +162,23 @@ impl LeaderView<'_> {
         }
     }
 
-    /// Returns whether the leader has known all flags from the beginning of a survey until now.
-    pub(crate) fn is_complete(&self, survey: &AttentionScan) -> bool {
-        survey.is_of(self.generation_of_flags(survey.hub()))
+    /// Returns whether the leader has known all flags from the beginning of a scan until now.
+    pub(crate) fn is_complete(&self, scan: &AttentionScan) -> bool {
+        scan.is_of(self.generation_of_flags(scan.hub()))
     }
 
-    /// Returns whether the selector of a survey is outdated for this leader.
-    pub(crate) fn is_outdated(&self, survey: &AttentionScan) -> bool {
+    /// Returns whether the selector of a scan is outdated for this leader.
+    pub(crate) fn is_outdated(&self, scan: &AttentionScan) -> bool {
         let changes = &self.attention_scans.pauses_changed;
-        survey.is_outdated(survey.hub().and_then(|hub| changes.get(&hub).copied()))
+        scan.is_outdated(scan.hub().and_then(|hub| changes.get(&hub).copied()))
     }
 
     /// Returns whether some instances may lack their symptoms.
-    fn lacks_signs(&self) -> bool {
+    fn lacks_symptoms(&self) -> bool {
         self.symptoms.has_skipped() || self.has_unread_marks
     }
 
-    /// Returns the term and the number of resortings, each of which makes the positions of a survey invalid. Returns `None` while
+    /// Returns the term and the number of resortings, each of which makes the positions of a scan invalid. Returns `None` while
     /// instances of one hub, or of any, may lack their flags: after the election, and after a change of the task queues.
     fn generation_of_flags(&self, hub: Option<HubId>) -> Option<(u64, u64)> {
         let resortings = self.dispatcher.flow_control().resortings(hub)?;

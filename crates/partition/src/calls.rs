@@ -7,7 +7,7 @@
 //! | the earlier call | the repetition |
 //! |---|---|
 //! | is too old, or was recognised in another repetition already | takes effect |
-//! | was sent after another one with the same content had been answered | takes effect: the program repeats itself |
+//! | was sent after another one with the same content had received its reply | takes effect: the program repeats itself |
 //! | else | gets the reply to the earlier call |
 //!
 //! In the second case the server cannot know whether the client received the last reply and then lost another call. The
@@ -100,7 +100,7 @@ impl Drop for UnderWay<'_> {
     }
 }
 
-/// Returns a request id that marks a content as one that a program sends again after it was answered.
+/// Returns a request id that marks a content as one that a program sends again after it received the reply.
 fn repeats_itself(content: u64) -> RequestId {
     let call = Call {
         content,
@@ -196,7 +196,7 @@ impl ClientCalls {
         };
         let mut under_way = self.calls.begin(call.content);
         if call.attempts == 0 {
-            if under_way.is_only() && self.was_answered(request, call.content) {
+            if under_way.is_only() && self.has_recent_reply(request, call.content) {
                 self.push_ahead(remember(repeats_itself(call.content)))?;
             }
             return self.queue.submit(command).await;
@@ -244,9 +244,9 @@ impl ClientCalls {
         Some((earlier, reply))
     }
 
-    /// Returns whether another call with the same content has been answered recently, and the partition has not
+    /// Returns whether another call with the same content has received its reply recently, and the partition has not
     /// recorded yet that the program repeats this content.
-    fn was_answered(&self, request: RequestId, content: u64) -> bool {
+    fn has_recent_reply(&self, request: RequestId, content: u64) -> bool {
         let tables = self.shared.tables();
         let requests = &tables.partition().requests;
         requests.has_call(content)

@@ -12,7 +12,7 @@
 //! The tables may be replaced by those of another replica while a checkpoint of the old ones is written. The result of
 //! that checkpoint is ignored.
 
-pub(crate) mod relief;
+pub(crate) mod forced;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -89,9 +89,9 @@ impl CommandQueue {
 
     /// Queues a command and waits until it has been applied here, however long that takes.
     pub(crate) async fn submit(&self, command: Command) -> Result<Reply, ProposeError> {
-        let (caller, answer) = oneshot::channel();
+        let (caller, outcome) = oneshot::channel();
         self.push(command, Some(caller))?;
-        answer.await.unwrap_or(Err(ProposeError::Unknown(
+        outcome.await.unwrap_or(Err(ProposeError::Unknown(
             "the partition stopped while the command was being committed",
         )))
     }
@@ -197,8 +197,8 @@ fn weight(command: &Command) -> usize {
                 StateChange::Set(Some(state)) => state.len(),
                 StateChange::Set(None) | StateChange::Keep => 0,
             };
-            let answers: usize = batch.answers.iter().map(Bytes::len).sum();
-            state + answers + batch.messages.iter().map(message_weight).sum::<usize>()
+            let responses: usize = batch.answers.iter().map(Bytes::len).sum();
+            state + responses + batch.messages.iter().map(message_weight).sum::<usize>()
         }
         Command::Purge { targets } => targets.len() * REST,
         Command::Remove { keys }

@@ -82,8 +82,8 @@ impl Answering {
     /// Returns the number that identifies the completion in the record of its instance. It is never 0.
     fn number(&self) -> u64 {
         let LeaseId { number, nonce } = self.lease;
-        let place = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        (nonce ^ place.rotate_left(32)).wrapping_add(u64::from(self.count)) | 1 << 63
+        let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (nonce ^ mixed.rotate_left(32)).wrapping_add(u64::from(self.count)) | 1 << 63
     }
 }
 
@@ -94,14 +94,17 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn complete_computed_turn(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         turn: ComputedTurn,
     ) -> Result<ComputedOutcome, ProposeError> {
         let randomness = self.shared.node.randomness.clone();
-        let answer = answering.number();
-        let input_bytes_max = answering.input_bytes_max;
+        let number = completion.number();
+        let input_bytes_max = completion.input_bytes_max;
         let compute = |context: &TurnContext, now: Now| {
-            let turn = ComputedTurn { answer, ..turn };
+            let turn = ComputedTurn {
+                answer: number,
+                ..turn
+            };
             let turn = from_computed(context, turn, now, &mut || fresh_execution(&*randomness))?;
             let input = next_input(&turn).map_or(0, Bytes::len);
             if input > input_bytes_max {
@@ -114,7 +117,7 @@ impl Partition {
             }
             Ok(turn)
         };
-        self.answer_turn(answering, compute).await
+        self.complete_computed(completion, compute).await
     }
 
     /// Fails the orchestration of a turn whose completion cannot be committed, because its client would compute the
@@ -124,19 +127,19 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn fail_turn(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         reason: &str,
     ) -> Result<ComputedOutcome, ProposeError> {
         let compute = |context: &TurnContext, now: Now| Ok(reject(context, reason, now.at));
-        self.answer_turn(answering, compute).await
+        self.complete_computed(completion, compute).await
     }
 
-    async fn answer_turn(
+    async fn complete_computed(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         compute: impl FnOnce(&TurnContext, Now) -> Result<CompleteTurn, NoBeginning>,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let begun = self.begin(answering, |it, id| it.begin_turn(id)).await?;
+        let begun = self.begin(completion, |it, id| it.begin_turn(id)).await?;
         let (call, BegunTurn { context, .. }, guard) = match begun {
             Begun::Leased(call, begun, guard) => (call, begun, guard),
             Begun::Over(outcome) => return Ok(outcome),
@@ -152,7 +155,7 @@ impl Partition {
         };
         let turn = self.within_limits(&context, turn, now.at);
         let command = Command::CompleteTurn(Box::new(turn));
-        self.commit_answer(answering, call, command, guard).await
+        self.commit_computed(completion, call, command, guard).await
     }
 
     /// Commits a batch that a client has computed. If the client has executed none of its operations, the batch is
@@ -162,23 +165,23 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn complete_computed_batch(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         batch: ComputedBatch,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let begun = self.begin(answering, Dispatcher::begin_batch).await?;
+        let begun = self.begin(completion, Dispatcher::begin_batch).await?;
         let (call, context, guard) = match begun {
             Begun::Leased(call, context, guard) => (call, context, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
         if batch.done == 0 {
             drop(guard);
-            self.abandon(answering.lease, AbandonDelay::Backoff);
+            self.abandon(completion.lease, AbandonDelay::Backoff);
             return Ok(ComputedOutcome::Committed { call });
         }
         let at = self.shared.now().real();
         let randomness = self.shared.node.randomness.clone();
         let batch = ComputedBatch {
-            answer: answering.number(),
+            answer: completion.number(),
             ..batch
         };
         let adopted =
@@ -188,7 +191,7 @@ impl Partition {
             Err(too_many) => return Ok(ComputedOutcome::Rejected(too_many.to_string())),
         };
         let command = Command::CompleteBatch(Box::new(batch));
-        self.commit_answer(answering, call, command, guard).await
+        self.commit_computed(completion, call, command, guard).await
     }
 
     /// Rejects a completion of a batch as [`Partition::reject_batch`] does. The lease ends even if the client wants to keep it,
@@ -198,32 +201,32 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn fail_batch(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         failure: Bytes,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let answering = &Answering {
+        let completion = &Answering {
             keep: false,
-            ..answering.clone()
+            ..completion.clone()
         };
-        let begun = self.begin(answering, Dispatcher::begin_batch).await?;
+        let begun = self.begin(completion, Dispatcher::begin_batch).await?;
         let (call, context, guard) = match begun {
             Begun::Leased(call, context, guard) => (call, context, guard),
             Begun::Over(outcome) => return Ok(outcome),
         };
-        let batch = match self.reject((&context, answering.lease), &failure)? {
+        let batch = match self.reject((&context, completion.lease), &failure)? {
             Rejected::Fails(batch) => CompleteBatch {
-                answer: answering.number(),
+                answer: completion.number(),
                 ..*batch
             },
             Rejected::IsHeld => return Ok(ComputedOutcome::Committed { call }),
             Rejected::IsSplit => {
                 drop(guard);
-                self.abandon(answering.lease, AbandonDelay::None);
+                self.abandon(completion.lease, AbandonDelay::None);
                 return Ok(ComputedOutcome::Committed { call });
             }
         };
         let command = Command::CompleteBatch(Box::new(batch));
-        self.commit_answer(answering, call, command, guard).await
+        self.commit_computed(completion, call, command, guard).await
     }
 
     /// Commits the result of an activity for a client. Returns [`ComputedOutcome::Unknown`] if the lease has ended.
@@ -318,9 +321,9 @@ impl Partition {
     }
 
     /// Commits the command of a completion. `call` is the number of the call that sent the completion.
-    async fn commit_answer(
+    async fn commit_computed(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         call: u64,
         command: Command,
         guard: CompletionGuard,
@@ -331,12 +334,12 @@ impl Partition {
         };
         if reply == Reply::Done {
             // If the client keeps its lease, only this completion has ended.
-            if !answering.keep {
+            if !completion.keep {
                 guard.applied();
             }
             return Ok(ComputedOutcome::Committed { call });
         }
-        let outcome = self.find_committed(answering).await?;
+        let outcome = self.find_committed(completion).await?;
         if outcome == ComputedOutcome::Unknown {
             guard.stale();
         }
@@ -346,45 +349,48 @@ impl Partition {
     /// Begins a completion, unless it is a repetition of the last one or its lease has ended.
     async fn begin<C>(
         &self,
-        answering: &Answering,
+        completion: &Answering,
         begin: impl FnOnce(&mut Dispatcher, LeaseId) -> Option<C>,
     ) -> Result<Begun<C>, ProposeError> {
         let asked = self
             .shared
-            .with_dispatcher(|dispatcher| match answering.begin(dispatcher) {
+            .with_dispatcher(|dispatcher| match completion.begin(dispatcher) {
                 Asked::Now { call } => {
-                    begin(dispatcher, answering.lease).map(|it| (call, Some(it)))
+                    begin(dispatcher, completion.lease).map(|it| (call, Some(it)))
                 }
                 Asked::Before { call } => Some((call, None)),
                 Asked::Nothing => None,
             });
         Ok(match asked.flatten() {
             Some((call, Some(context))) => {
-                let guard = CompletionGuard::new(self.shared.clone(), answering.lease);
+                let guard = CompletionGuard::new(self.shared.clone(), completion.lease);
                 Begun::Leased(call, context, guard)
             }
             Some((call, None)) => Begun::Over(ComputedOutcome::Committed { call }),
-            None => Begun::Over(self.find_committed(answering).await?),
+            None => Begun::Over(self.find_committed(completion).await?),
         })
     }
 
     /// Returns the outcome of a completion for which nothing is leased. It may be the one that was committed last, and
     /// whose lease has ended since.
-    async fn find_committed(&self, answering: &Answering) -> Result<ComputedOutcome, ProposeError> {
+    async fn find_committed(
+        &self,
+        completion: &Answering,
+    ) -> Result<ComputedOutcome, ProposeError> {
         self.confirm().await?;
-        let number = answering.number();
-        let answered = self.shared.with_leader(|_, tables, _| {
-            let key = &answering.key;
+        let number = completion.number();
+        let last_number = self.shared.with_leader(|_, tables, _| {
+            let key = &completion.key;
             Ok(if key.id.is_entity() {
                 tables.entity(key)?.map(|entity| entity.answered)
             } else {
                 tables.instance(key)?.map(|instance| instance.answered)
             })
         });
-        Ok(match answered.flatten() {
+        Ok(match last_number.flatten() {
             Some(last) if last == number => {
                 // If the call that committed it has not returned yet, the lease may still be kept.
-                let asked = self.shared.with_dispatcher(|it| answering.begin(it));
+                let asked = self.shared.with_dispatcher(|it| completion.begin(it));
                 let call = match asked {
                     Some(Asked::Now { call } | Asked::Before { call }) => call,
                     Some(Asked::Nothing) | None => 0,
@@ -392,7 +398,7 @@ impl Partition {
                 ComputedOutcome::Committed { call }
             }
             Some(_) | None => {
-                let key = &answering.key;
+                let key = &completion.key;
                 let kind = match key.id.is_entity() {
                     true => WorkKind::Entity,
                     false => WorkKind::Orchestration,

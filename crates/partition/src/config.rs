@@ -28,7 +28,7 @@ pub struct Config {
     /// Maximum number of ready items that a leader keeps in memory once they are written. It keeps fewer if its part of
     /// [`crate::Memory::waiting`] is too small.
     pub window_items_max: usize,
-    /// Number of items with one setback, and with several, that a leader keeps in memory however small its windows are.
+    /// Number of items with one failed delivery, and with several, that a leader keeps in memory however small its windows are.
     pub given_back_items_min: usize,
     /// Number of unchanged rows for which one checkpoint builds or regroups the index of waiting work.
     pub index_slice_rows: usize,
@@ -72,7 +72,7 @@ pub struct Config {
     pub pending_events_max: usize,
     /// Whether a turn may be handed out before the message that it begins with is committed.
     pub early_turns: bool,
-    /// Whether that is done although an earlier command may reach the instance first. Tests set it to get stale answers.
+    /// Whether that is done although an earlier command may reach the instance first. Tests set it to get stale responses.
     pub risks_stale_early_turns: bool,
     /// How often in a row a work item may be lost with its stream before it is delayed.
     pub losses_before_delay: u32,

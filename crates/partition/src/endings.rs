@@ -8,28 +8,28 @@ use crate::leases::TurnLease;
 use crate::partition::Partition;
 
 impl Partition {
-    /// Returns the part of an answer that has to be applied; `None` if its turn is held instead. Of a turn that failed during its
+    /// Returns the part of a response that has to be applied; `None` if its turn is held instead. Of a turn that failed during its
     /// replay, only the failure remains, so that no step runs twice.
     pub(crate) fn check_ending(
         &self,
         lease: &TurnLease,
-        mut answer: TurnResponse,
+        mut response: TurnResponse,
     ) -> Result<Option<TurnResponse>, ProposeError> {
         let (context, hub) = (&lease.context, lease.context.key.hub);
-        let needs_history = answer.fails_with_actions()
-            || (CodeMismatch::may_be_in_replay(&answer) && self.holds_mismatches(hub));
+        let needs_history = response.fails_with_actions()
+            || (CodeMismatch::may_be_in_replay(&response) && self.holds_mismatches(hub));
         let history = match needs_history {
             true => self.read_history(&context.key)?,
             false => None,
         };
         let history = history.filter(|it| it.execution == context.execution);
         let history = history.map(|it| it.runs).unwrap_or_default();
-        let mismatch = CodeMismatch::of_turn(&context.name, &answer)
-            .or_else(|| CodeMismatch::of_replay(&answer, &history));
+        let mismatch = CodeMismatch::of_turn(&context.name, &response)
+            .or_else(|| CodeMismatch::of_replay(&response, &history));
         if self.hold_on_mismatch((hub, lease.id), mismatch)? {
             return Ok(None);
         }
-        answer.drop_replayed_actions(&history);
-        Ok(Some(answer))
+        response.drop_replayed_actions(&history);
+        Ok(Some(response))
     }
 }

@@ -15,7 +15,7 @@ use crate::errors::ProposeError;
 use crate::leases::BatchLease;
 use crate::partition::Partition;
 
-/// The fate of a batch whose outcome cannot be committed.
+/// The handling of a batch whose outcome cannot be committed.
 pub(crate) enum Rejected {
     /// Its only operation fails with this command.
     Fails(Box<CompleteBatch>),
@@ -48,9 +48,9 @@ impl Partition {
     pub async fn complete_batch(
         &self,
         lease: BatchLease,
-        answer: BatchResponse,
+        response: BatchResponse,
     ) -> Result<(), ProposeError> {
-        let mismatch = CodeMismatch::of_batch(&lease.context, &answer);
+        let mismatch = CodeMismatch::of_batch(&lease.context, &response);
         let would_stop_schedule = mismatch.is_some() && wakes_schedule(&lease.context);
         if self.hold_on_mismatch((lease.context.key.hub, lease.id), mismatch)? {
             return Ok(());
@@ -60,10 +60,10 @@ impl Partition {
         }
         let at = self.shared.now().real();
         let randomness = self.shared.node.randomness.clone();
-        let verdict = decide(&lease.context, answer, at, &mut || {
+        let decision = decide(&lease.context, response, at, &mut || {
             fresh_execution(&*randomness)
         });
-        let batch = match verdict {
+        let batch = match decision {
             BatchDecision::Commit(batch) => batch,
             BatchDecision::Again => return self.give_back(lease, AbandonDelay::None),
             BatchDecision::Later(failure) => {

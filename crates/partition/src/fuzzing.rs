@@ -59,7 +59,7 @@ impl PartialCompletion {
         self.0.put(index, part, bytes)
     }
 
-    /// Merges all parts into one answer. Returns `None` if there are no parts.
+    /// Merges all parts into one response. Returns `None` if there are no parts.
     #[must_use]
     pub fn whole(&self) -> Option<TurnResponse> {
         self.0.whole()

@@ -29,7 +29,7 @@ impl TurnLease {
         self.id
     }
 
-    /// Lets the answer to an early turn be applied without comparing its message. For tests that plant this bug.
+    /// Lets the response to an early turn be applied without comparing its message. For tests that plant this bug.
     pub fn forget_early_message(&mut self) {
         Arc::make_mut(&mut self.context).early = None;
     }

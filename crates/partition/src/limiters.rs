@@ -93,12 +93,12 @@ impl Limiters {
         next.min()
     }
 
-    pub(crate) fn figures(&mut self, only: Option<HubId>) -> Vec<LimiterStats> {
+    pub(crate) fn stats(&mut self, only: Option<HubId>) -> Vec<LimiterStats> {
         let wanted = self
             .0
             .iter_mut()
             .filter(|(hub, _)| only.is_none_or(|it| it == **hub));
-        let figures = wanted.map(|(hub, Running { limiter, .. })| LimiterStats {
+        let stats = wanted.map(|(hub, Running { limiter, .. })| LimiterStats {
             hub: *hub,
             is_ready: limiter.is_ready(),
             unheard: limiter.unheard(),
@@ -107,6 +107,6 @@ impl Limiters {
                 .map(|(name, status)| (name.clone(), status))
                 .collect(),
         });
-        figures.collect()
+        stats.collect()
     }
 }

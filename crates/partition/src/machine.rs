@@ -17,7 +17,7 @@ use longhaul_replication::{
 use longhaul_storage::records::decode_batch;
 use longhaul_types::PartitionId;
 
-use crate::checkpoint::{Checkpoints, Frozen, relief};
+use crate::checkpoint::{Checkpoints, Frozen, forced};
 use crate::core::{Core, SharedMut};
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
@@ -131,7 +131,7 @@ impl Machine for PartitionMachine {
         // A checkpoint may have been written since the last entry.
         self.unwritten = self.shared.lock().unwritten_bytes();
         (self.unwritten > max)
-            .then(|| relief::run(self.checkpoints.clone(), self.log.clone()).boxed())
+            .then(|| forced::run(self.checkpoints.clone(), self.log.clone()).boxed())
     }
 
     fn prefetch(&mut self, commands: &Bytes) -> Result<Option<ForcedCheckpoint>, MachineFault> {
@@ -160,7 +160,7 @@ impl Machine for PartitionMachine {
             .command_rate
             .add(count, self.shared.node.clock.now().since(batch.now.at));
         let mut notifications = Notifications::default();
-        let (mut answers, mut is_unsealed) = (Vec::new(), false);
+        let (mut replies, mut is_unsealed) = (Vec::new(), false);
         let mut digest = apply_digest::ApplyDigest::default();
         {
             let mut core = self.shared.lock();
@@ -204,12 +204,12 @@ impl Machine for PartitionMachine {
                         .map_err(MachineFault::new)?;
                 }
                 if let Some(Some(caller)) = callers.next() {
-                    let answer = match (rejection, outcome.reply) {
+                    let reply = match (rejection, outcome.reply) {
                         (Some(reason), _) => Err(ProposeError::NotApplied(reason)),
                         (None, Reply::Moved) => Err(ProposeError::Moved),
                         (None, reply) => Ok(reply),
                     };
-                    answers.push((caller, answer));
+                    replies.push((caller, reply));
                 }
             }
             if let Some(leader) = leader.as_mut().filter(|_| mine) {
@@ -233,9 +233,9 @@ impl Machine for PartitionMachine {
         }
         self.metrics.entries.increment(1);
         self.metrics.commands.increment(count);
-        for (caller, answer) in answers {
+        for (caller, reply) in replies {
             // The caller may have gone.
-            drop(caller.send(answer));
+            drop(caller.send(reply));
         }
         self.shared.wake(notifications);
         if is_unsealed {

@@ -49,12 +49,12 @@ pub enum FullBudget {
          instances, or raise memory.waiting. Each distinct name, version and task queue with waiting work uses memory"
     )]
     Waiting(usize),
-    /// [`Memory::waiting`], mostly with the places of instances.
+    /// [`Memory::waiting`], mostly with the slots of instances.
     #[error(
         "the instances that hold slots in task queues use up a node's memory for waiting work, {0} bytes; remove --instances and \
          --tenant-instances from task queues whose instances run for a long time, terminate instances, or raise memory.waiting"
     )]
-    Places(usize),
+    Slots(usize),
     /// [`Memory::waiting`], by far, and with the classes of one task hub.
     #[error(
         "the waiting work of this task hub has so many different names, versions or task queues that it exceeds the memory \

@@ -60,13 +60,13 @@ mod tests {
     #[test]
     fn any_changed_character_makes_a_token_worthless() {
         let token = seal("instances", HUB, b"after order-17", &KEY);
-        for place in 0..token.len() {
+        for index in 0..token.len() {
             for other in ["A", "b", "7", "-", "=", "é", ""] {
                 let mut changed = token.clone();
-                changed.replace_range(place..=place, other);
+                changed.replace_range(index..=index, other);
                 if changed != token {
                     let opened = open("instances", HUB, &changed, &KEY);
-                    assert_eq!(opened, None, "{other:?} at {place}");
+                    assert_eq!(opened, None, "{other:?} at {index}");
                 }
             }
         }

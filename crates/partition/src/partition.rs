@@ -52,7 +52,7 @@ pub(crate) struct Handles {
     pub(crate) store: Option<Arc<dyn Store>>,
     pub(crate) queue: Arc<CommandQueue>,
     pub(crate) client_calls: ClientCalls,
-    /// Counts the answers to early turns that are dropped.
+    /// Counts the responses to early turns that are dropped.
     pub(crate) early_turns_dropped: metrics::Counter,
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) splitter: Arc<Splitter>,
@@ -142,7 +142,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Returns whether this replica leads and hears from enough others to serve calls.
+    /// Returns whether this replica leads and is in contact with enough others to serve calls.
     #[must_use]
     pub fn serves(&self) -> bool {
         let is_prepared = self.handles.leadership.borrow().is_leader;
@@ -316,7 +316,7 @@ impl Partition {
         }
         let (term, parked) = match found {
             Looked::Met(view) => return Ok(*view),
-            Looked::Parked { term, answer } => (term, answer),
+            Looked::Parked { term, reply } => (term, reply),
         };
         let _sweep = SweepOnDrop {
             partition: self,
@@ -343,7 +343,7 @@ impl Partition {
             let (term, waiters) = waiters.ok_or_else(|| self.not_leading())?;
             Ok(Looked::Parked {
                 term,
-                answer: waiters.park(key.clone(), until),
+                reply: waiters.park(key.clone(), until),
             })
         })
     }
@@ -416,7 +416,7 @@ impl Partition {
         buffered.unwrap_or(Ok(()))
     }
 
-    /// Commits a worker's completion of a turn. Has no effect if it comes too late. Returns false if it answers an
+    /// Commits a worker's completion of a turn. Has no effect if it comes too late. Returns false if it completes an
     /// early turn that has become stale, or if the worker has not received the history.
     ///
     /// # Errors
@@ -424,9 +424,9 @@ impl Partition {
     pub async fn complete_turn(
         &self,
         lease: TurnLease,
-        answer: TurnResponse,
+        response: TurnResponse,
     ) -> Result<bool, ProposeError> {
-        if lease.history.explains(&answer) {
+        if lease.history.explains(&response) {
             tracing::info!(
                 instance = %lease.context.key.id,
                 "a worker has failed a turn whose history it has not received; the turn is offered again"
@@ -434,13 +434,13 @@ impl Partition {
             self.abandon(lease.id, AbandonDelay::Backoff);
             return Ok(false);
         }
-        let Some(answer) = self.check_ending(&lease, answer)? else {
+        let Some(response) = self.check_ending(&lease, response)? else {
             return Ok(true);
         };
-        warn_of_invalid_targets(&lease.context.key, &answer);
+        warn_of_invalid_targets(&lease.context.key, &response);
         let randomness = self.shared.node.randomness.clone();
         let now = self.shared.now_in_hub(lease.context.key.hub);
-        let turn = decide(&lease.context, answer, now, &mut || {
+        let turn = decide(&lease.context, response, now, &mut || {
             fresh_execution(&*randomness)
         });
         let turn = self.within_limits(&lease.context, turn, now.at);
@@ -593,8 +593,8 @@ impl Partition {
     }
 
     /// Sets how many bytes of instances stay in memory after a checkpoint, and how many bytes of changes may be unwritten.
-    pub fn limit_memory(&self, resident_bytes_max: usize, unwritten_bytes_max: u64) {
-        self.shared.tables().limit_residents(resident_bytes_max);
+    pub fn limit_memory(&self, cache_bytes_max: usize, unwritten_bytes_max: u64) {
+        self.shared.tables().limit_residents(cache_bytes_max);
         self.handles
             .checkpoints
             .limit_unwritten(unwritten_bytes_max);
@@ -629,8 +629,8 @@ fn history_after(context: &TurnContext, turn: &CompleteTurn) -> (u64, u64) {
 }
 
 /// Logs the signals of a turn whose target is no valid id of an entity. They are dropped, and no entity can keep that.
-fn warn_of_invalid_targets(sender: &InstanceKey, answer: &TurnResponse) {
-    let mut invalid = answer.actions.iter().filter_map(|it| match &it.action {
+fn warn_of_invalid_targets(sender: &InstanceKey, response: &TurnResponse) {
+    let mut invalid = response.actions.iter().filter_map(|it| match &it.action {
         Action::EntityOperation(signal) if !signal.call => Some((
             &signal.operation,
             InstanceId::parse_entity(&signal.target).err()?,
@@ -658,7 +658,7 @@ enum Looked {
     Parked {
         /// Term of the leader that will reply.
         term: u64,
-        answer: oneshot::Receiver<InstanceView>,
+        reply: oneshot::Receiver<InstanceView>,
     },
 }
 

@@ -2,10 +2,10 @@
 //!
 //! ```text
 //!   queue ──admit──► open entry ──propose──► in flight ──► applied
-//!             └─► early turn ─► worker ─► its answer joins the open entry
+//!             └─► early turn ─► worker ─► its response joins the open entry
 //! ```
 //!
-//! While all commands of the open entry have begun early turns, the entry is held for their answers. So a result and its turn
+//! While all commands of the open entry have begun early turns, the entry is held for their responses. So a result and its turn
 //! need one commit.
 
 mod class_limit;

@@ -24,7 +24,7 @@ use longhaul_types::{NodeId, PartitionMap};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
-use crate::checkpoint::{Checkpoints, relief};
+use crate::checkpoint::{Checkpoints, forced};
 use crate::core::{Shared, SharedMut};
 use crate::leader::Notifications;
 use crate::transfer::storage_position;
@@ -241,8 +241,8 @@ async fn install(
 ) -> Result<(), MachineFault> {
     let shared = &splitter.shared;
     let (began, map) = (Instant::now(), rows[0].state.map.clone());
-    relief::flush_log(&log, Some(position.index)).await?;
-    relief::run(splitter.checkpoints.clone(), log).await?;
+    forced::flush_log(&log, Some(position.index)).await?;
+    forced::run(splitter.checkpoints.clone(), log).await?;
     let mut slot = splitter.division.lock().await;
     let is_current = |begun: &Begun| begun.of == (map.count(), shared.lock().generation);
     if !slot

@@ -1,7 +1,7 @@
 //! Lets the clocks of task hubs run ahead of the real time, so that tests do not have to wait for timers.
 //!
 //! ```text
-//!   waits, advances, applied commands ──► driver ──► survey of the records ──► HubClock ──► jump, or fire due timers
+//!   waits, advances, applied commands ──► driver ──► scan of the records ──► HubClock ──► jump, or fire due timers
 //! ```
 //!
 //! A task hub's time is the node's time plus an offset, which is kept only in memory. Only turns and timers use it. The node must
@@ -15,7 +15,7 @@ use std::time::Duration;
 use longhaul_types::HubId;
 
 pub(crate) use self::driver::run;
-use self::scan::with_survey;
+use self::scan::with_scan;
 pub(crate) use self::scan::{Host, Replica};
 use crate::hub_clocks::findings::{Depth, Obstacle};
 
@@ -30,8 +30,8 @@ pub struct ClockStatus {
 
 /// Returns an obstacle that keeps a task hub's clock from jumping; `None` if the task hub is idle.
 pub(crate) fn obstacle(host: &impl Host, hub: HubId) -> Option<Obstacle> {
-    with_survey(host, hub, |scanner| {
+    with_scan(host, hub, |scanner| {
         let extent = (Duration::ZERO, Depth::UntilBusy);
-        scanner.survey(extent, &Default::default()).obstacle
+        scanner.scan(extent, &Default::default()).obstacle
     })
 }

@@ -8,13 +8,13 @@ use crate::leases::{ActivityLease, TurnLease};
 use crate::partition::Partition;
 
 impl Partition {
-    /// Begins the completion of an instance's leased turn, if an answer without a token counts for it. Must be called once for each
-    /// answer, because the leader counts them.
+    /// Begins the completion of an instance's leased turn, if a response without a token counts for it. Must be called once for each
+    /// response, because the leader counts them.
     #[must_use]
     pub fn turn_lease_of(
         &self,
         key: &InstanceKey,
-        answer: TokenlessResponse,
+        response: TokenlessResponse,
     ) -> Attribution<TurnLease> {
         let now = self.shared.now().at;
         let found = self.shared.with_leader(|leader, tables, _| {
@@ -23,7 +23,7 @@ impl Partition {
                 .map_or(Timestamp::EPOCH, |it| it.created_at);
             let dispatcher = &mut leader.dispatcher;
             dispatcher.time_is(now);
-            Ok(dispatcher.begin_tokenless_turn(key, created_at, answer))
+            Ok(dispatcher.begin_tokenless_turn(key, created_at, response))
         });
         let found = found.unwrap_or(Attribution::Late);
         found.and_then(|begun| Some(self.guard_turn(begun)))

@@ -31,7 +31,7 @@ pub(crate) struct Waiters {
 #[derive(Debug)]
 struct Waiter {
     until: WaitFor,
-    answer: oneshot::Sender<InstanceView>,
+    caller: oneshot::Sender<InstanceView>,
 }
 
 impl Drop for Waiters {
@@ -49,11 +49,11 @@ impl Waiters {
         key: InstanceKey,
         until: WaitFor,
     ) -> oneshot::Receiver<InstanceView> {
-        let (answer, parked) = oneshot::channel();
+        let (caller, parked) = oneshot::channel();
         self.by_key
             .entry(key)
             .or_default()
-            .push(Waiter { until, answer });
+            .push(Waiter { until, caller });
         parked
     }
 
@@ -68,7 +68,7 @@ impl Waiters {
         };
         for waiter in waiting.extract_if(.., |waiter| waiter.until.is_met_by(view.status)) {
             // The caller may have gone.
-            drop(waiter.answer.send(view.clone()));
+            drop(waiter.caller.send(view.clone()));
         }
         self.sweep_key(&view.key.clone());
     }
@@ -76,7 +76,7 @@ impl Waiters {
     /// Removes the callers of an instance that have gone.
     pub(crate) fn sweep_key(&mut self, key: &InstanceKey) {
         if let Some(waiting) = self.by_key.get_mut(key) {
-            waiting.retain(|waiter| !waiter.answer.is_closed());
+            waiting.retain(|waiter| !waiter.caller.is_closed());
             if waiting.is_empty() {
                 self.by_key.remove(key);
             }

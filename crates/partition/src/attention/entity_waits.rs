@@ -17,7 +17,7 @@ use crate::hold_policy::HeldEntities;
 /// A name of entities in a task hub.
 pub(super) type EntityName = (HubId, Arc<str>);
 
-/// The instances with a call or a lock request that no entity has answered.
+/// The instances with a call or a lock request that no entity has responded to.
 #[derive(Debug, Default)]
 pub(super) struct EntityWaits {
     /// The names that each instance waits for, and since when.

@@ -14,7 +14,7 @@ use super::symptoms::Symptoms;
 /// Number of instances in a page.
 const PAGE: usize = 512;
 
-/// Number of the instances with unread items after which a survey lists only the first ones of each further class.
+/// Number of the instances with unread items after which a scan lists only the first ones of each further class.
 const UNREAD_MAX: usize = 4_096;
 
 /// Number of unread rows in one read. Most of them are passed over if they belong to a fan-out.
@@ -32,7 +32,7 @@ pub(crate) struct FlagInputs<'a> {
 pub(super) struct Beginning {
     pub(super) generation: Option<(u64, u64)>,
     pub(super) elected_at: Timestamp,
-    pub(super) lacks_signs: bool,
+    pub(super) lacks_symptoms: bool,
 }
 
 /// A visit of the instances that a selector selects, each once.
@@ -43,11 +43,11 @@ pub(crate) struct AttentionScan {
     elected_at: Timestamp,
     stuck: StuckWork,
     unaccepted: UnacceptedEntities,
-    patience: Thresholds,
+    thresholds: Thresholds,
     now: Timestamp,
     hub: Option<HubId>,
     selector: Selector,
-    /// The signs after this key are left; `None` if none are.
+    /// The symptoms after this key are left; `None` if none are.
     symptoms: Option<Option<InstanceKey>>,
     /// The names of entities whose waiting instances are left, each with the last of those that was listed.
     entities: Vec<(EntityName, Option<InstanceKey>)>,
@@ -58,7 +58,7 @@ pub(crate) struct AttentionScan {
     unread_listed: usize,
     /// For each class that was not listed to its end: the last instance, and the number of further ones if that is known.
     unlisted: Vec<(InstanceKey, Flag, Option<u64>)>,
-    lacks_signs: bool,
+    lacks_symptoms: bool,
     /// An instance can be in several sources.
     visited: BTreeSet<InstanceKey>,
 }
@@ -68,12 +68,12 @@ impl AttentionScan {
         beginning: Beginning,
         stuck: StuckWork,
         unaccepted: UnacceptedEntities,
-        patience: Thresholds,
+        thresholds: Thresholds,
         now: Timestamp,
         hub: Option<HubId>,
         selector: &Selector,
     ) -> Self {
-        let has_signs = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
+        let has_symptoms = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
             .into_iter()
             .any(|it| selector.may_admit(it, None));
         let entities = unaccepted.names().filter(|((of, name), reason)| {
@@ -88,11 +88,11 @@ impl AttentionScan {
             unread_flags: BTreeMap::new(),
             unread_listed: 0,
             unlisted: Vec::new(),
-            lacks_signs: beginning.lacks_signs,
-            symptoms: has_signs.then_some(None),
+            lacks_symptoms: beginning.lacks_symptoms,
+            symptoms: has_symptoms.then_some(None),
             stuck,
             unaccepted,
-            patience,
+            thresholds,
             now,
             hub,
             selector: selector.clone(),
@@ -120,13 +120,13 @@ impl AttentionScan {
     pub(crate) fn selects_only_flagged(&self) -> bool {
         self.selector.needs_flag()
             && self.selector.unknown_since(self.elected_at).is_none()
-            && !self.lacks_signs
+            && !self.lacks_symptoms
             && self.unlisted.is_empty()
     }
 
     /// Adds the instances to a summary that the pages have left out, or marks it as partial.
     pub(super) fn count_unlisted(self, summary: &mut Summary) {
-        summary.is_partial |= self.lacks_signs;
+        summary.is_partial |= self.lacks_symptoms;
         for (key, flag, count) in self.unlisted {
             summary.is_partial |= count.is_none();
             summary.count_like(&key, flag, count.unwrap_or(0));
@@ -169,15 +169,15 @@ impl AttentionScan {
             .into_iter()
             .chain(self.flag_of_work(leader, key));
         let is_raised = |flag: &Flag| match self.selector.as_of {
-            Some(as_of) => self.patience.ends(flag) <= as_of,
+            Some(as_of) => self.thresholds.ends(flag) <= as_of,
             // The leader keeps an ignored event before it counts.
-            None => flag.reason != Reason::IgnoredEvent || self.patience.ends(flag) <= self.now,
+            None => flag.reason != Reason::IgnoredEvent || self.thresholds.ends(flag) <= self.now,
         };
         flags.filter(is_raised).min()
     }
 
     /// Returns the flag that the instance's own work items give, or else the entities that it waits for. An entity may have
-    /// answered already if the instance's turn is stuck.
+    /// responded already if the instance's turn is stuck.
     fn flag_of_work(&self, leader: FlagInputs<'_>, key: &InstanceKey) -> Option<Flag> {
         let own = self.stuck.flag_of(leader.dispatcher, key);
         let own = own

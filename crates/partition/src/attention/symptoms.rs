@@ -1,8 +1,8 @@
 //! The reasons for attention that the records of instances show: a suspension, a step that keeps failing, an ignored event,
 //! a wait for an entity.
 //!
-//! A commit only glances at the last turns. If they show a setback, it marks the instance, and its history is examined later.
-//! Instances for which there is no room are skipped. Their signs are read when they are asked for, or when there is room again.
+//! A commit only glances at the last turns. If they suggest a problem, it marks the instance, and its history is examined later.
+//! Instances for which there is no room are skipped. Their symptoms are read when they are asked for, or when there is room again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -79,7 +79,7 @@ impl Symptoms {
         &mut self,
         tables: &mut dyn Tables,
         keys: &[InstanceKey],
-        patience: Thresholds,
+        thresholds: Thresholds,
     ) -> Result<Vec<InstanceKey>, TableFault> {
         let added = Vec::from_iter(keys.iter().filter(|it| !self.knows(it)).cloned());
         let bytes_max = self.bytes_max.take();
@@ -89,7 +89,7 @@ impl Symptoms {
         self.bytes_max = bytes_max;
         for key in keys {
             if self.marked.remove(key) {
-                self.examine(tables, key, patience)?;
+                self.examine(tables, key, thresholds)?;
             }
         }
         Ok(added)
@@ -148,7 +148,7 @@ impl Symptoms {
     pub(crate) fn examine_page(
         &mut self,
         tables: &mut dyn Tables,
-        patience: Thresholds,
+        thresholds: Thresholds,
     ) -> Result<bool, TableFault> {
         let (mut bytes, budget) = (0, ReadBudget::begin(tables));
         if self.next_marked().is_none() {
@@ -161,7 +161,7 @@ impl Symptoms {
             };
             self.marked.remove(&key);
             bytes += self
-                .examine(tables, &key, patience)?
+                .examine(tables, &key, thresholds)?
                 .max(INSTANCE_BYTES_MIN);
         }
         Ok(self.next_marked().is_some())
@@ -180,7 +180,7 @@ impl Symptoms {
         &mut self,
         tables: &mut dyn Tables,
         key: &InstanceKey,
-        patience: Thresholds,
+        thresholds: Thresholds,
     ) -> Result<usize, TableFault> {
         let Some(instance) = tables.instance(key)?.filter(|it| !is_suspended(it)) else {
             return Ok(0);
@@ -203,7 +203,7 @@ impl Symptoms {
         let retrying = progress.retries.into_iter().filter_map(|(step, _)| {
             let since = *step
                 .failures
-                .get(patience.attempts.saturating_sub(1) as usize)?;
+                .get(thresholds.attempts.saturating_sub(1) as usize)?;
             Some(Flag {
                 reason: Reason::Retrying,
                 since,

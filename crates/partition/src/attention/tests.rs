@@ -202,7 +202,7 @@ async fn a_count_of_many_pages_is_current_after_a_pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn callers_that_wait_together_get_the_result_of_one_survey() {
+async fn callers_that_wait_together_get_the_result_of_one_scan() {
     let node = Node::start(Config::default()).await;
     start_unaccepted(&node, 0..3_000).await;
     let began = Instant::now();
@@ -258,13 +258,13 @@ async fn start_callers(node: &Node, count: usize) {
             input: None,
             scheduled: None,
         });
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: vec![Decided { id: 1, action }],
             ..TurnResponse::default()
         };
         let completed = node
             .partition()
-            .complete_turn(lease.expect("leased"), answer)
+            .complete_turn(lease.expect("leased"), response)
             .await;
         completed.expect("committed");
     }

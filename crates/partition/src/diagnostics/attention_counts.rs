@@ -51,9 +51,9 @@ impl Diagnostics {
         let flags = self.with_attention(|leader, tables| {
             let all = (None, &Selector::default());
             self.scanner()
-                .survey_of((leader, tables), all, keys, |leader, survey| {
+                .scan_of((leader, tables), all, keys, |leader, scan| {
                     keys.iter()
-                        .map(|key| survey.flag_of(leader.flag_inputs(), key))
+                        .map(|key| scan.flag_of(leader.flag_inputs(), key))
                         .collect()
                 })
         });

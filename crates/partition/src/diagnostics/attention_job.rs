@@ -11,7 +11,7 @@ use crate::attention::{LeaderView, PAGE_PAUSE, pause_after};
 /// How often the leader examines the histories that it has marked, unless a request does so earlier.
 pub(crate) const EXAMINE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Examines the marked histories, and finishes the survey that a request has begun.
+/// Examines the marked histories, and finishes the scan that a request has begun.
 pub(crate) async fn run(diagnostics: Diagnostics) {
     loop {
         tokio::select! {
@@ -28,7 +28,7 @@ pub(crate) async fn run(diagnostics: Diagnostics) {
         {
             tokio::time::sleep(PAGE_PAUSE).await;
         }
-        let patience = diagnostics.node().config.patience;
+        let thresholds = diagnostics.node().config.patience;
         let has_read = |leader: &mut LeaderView<'_>| (!leader.is_reading()).then_some(leader.term);
         let read_in = diagnostics.with_attention(|leader, _| {
             leader.symptoms.begin_round();
@@ -36,7 +36,7 @@ pub(crate) async fn run(diagnostics: Diagnostics) {
         });
         while let Some((true, took)) = diagnostics.with_attention(|leader, tables| {
             let began = Instant::now();
-            let has_more = leader.symptoms.examine_page(tables, patience)?;
+            let has_more = leader.symptoms.examine_page(tables, thresholds)?;
             Ok((has_more, began.elapsed()))
         }) {
             tokio::time::sleep(PAGE_PAUSE + pause_after(took)).await;

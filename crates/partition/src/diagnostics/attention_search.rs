@@ -73,9 +73,9 @@ impl Diagnostics {
                 })
                 .await?;
             let keys = Vec::from_iter(walked.found.iter().map(|it| it.key.clone()));
-            let selected = self.with_survey(wanted, &keys, |leader, survey| {
+            let selected = self.with_scan(wanted, &keys, |leader, scan| {
                 let is_selected =
-                    |view: &mut InstanceView| survey.selects(leader.flag_inputs(), view);
+                    |view: &mut InstanceView| scan.selects(leader.flag_inputs(), view);
                 Vec::from_iter(walked.found.extract_if(.., is_selected))
             })?;
             if let Some(selected) = selected {
@@ -83,29 +83,29 @@ impl Diagnostics {
                 page.reached = walked.reached;
                 return Ok(());
             }
-            while self.with_survey(wanted, &[], |_, _| ())?.is_none() {
+            while self.with_scan(wanted, &[], |_, _| ())?.is_none() {
                 self.scan_wanted().notify_one();
                 tokio::time::sleep(UNKNOWN_FLAGS_POLL).await;
             }
         }
     }
 
-    /// Returns the selected instances; `None` if they are too many, or if a survey does not find all of them.
+    /// Returns the selected instances; `None` if they are too many, or if a scan does not find all of them.
     async fn list_flagged(
         &self,
         wanted: &InstanceSearch,
     ) -> Result<Option<Vec<InstanceKey>>, ReadError> {
-        let survey = self.with_survey(wanted, &[], |_, survey| survey)?;
-        let Some(mut survey) = survey.filter(AttentionScan::selects_only_flagged) else {
+        let scan = self.with_scan(wanted, &[], |_, scan| scan)?;
+        let Some(mut scan) = scan.filter(AttentionScan::selects_only_flagged) else {
             return Ok(None);
         };
         let mut keys = Vec::new();
         while keys.len() <= LISTED_MAX {
             let read = self.with_attention(|leader, _| {
-                let has_more = survey.read_page(leader.flag_inputs(), |key, _| keys.push(key))?;
+                let has_more = scan.read_page(leader.flag_inputs(), |key, _| keys.push(key))?;
                 Ok((
                     has_more,
-                    leader.is_complete(&survey) && survey.selects_only_flagged(),
+                    leader.is_complete(&scan) && scan.selects_only_flagged(),
                 ))
             });
             let (has_more, is_complete) = read.ok_or_else(|| self.not_leading())?;
@@ -117,9 +117,9 @@ impl Diagnostics {
         Ok(None)
     }
 
-    /// Calls `read` with a new survey that knows the flags of `keys`, under the partition's lock. Returns `None` while the leader does
+    /// Calls `read` with a new scan that knows the flags of `keys`, under the partition's lock. Returns `None` while the leader does
     /// not know all flags.
-    fn with_survey<R>(
+    fn with_scan<R>(
         &self,
         wanted: &InstanceSearch,
         keys: &[InstanceKey],
@@ -128,11 +128,11 @@ impl Diagnostics {
         let read = self.with_attention(|leader, tables| {
             let selected = (Some(wanted.hub), &wanted.attention);
             self.scanner()
-                .survey_of((leader, tables), selected, keys, |leader, survey| {
-                    if leader.is_outdated(&survey) {
+                .scan_of((leader, tables), selected, keys, |leader, scan| {
+                    if leader.is_outdated(&scan) {
                         return Err(ReadError::Outdated);
                     }
-                    Ok(leader.is_complete(&survey).then(|| read(leader, survey)))
+                    Ok(leader.is_complete(&scan).then(|| read(leader, scan)))
                 })
         });
         read.ok_or_else(|| self.not_leading())?

@@ -49,7 +49,7 @@ impl Diagnostics {
     pub(super) fn scanner(&self) -> Scanner<'_, impl Fn() -> Now> {
         let node = self.node();
         Scanner {
-            patience: node.config.patience,
+            thresholds: node.config.patience,
             worker_streams: &node.worker_streams,
             code_mismatches: &node.code_mismatches,
             now: || self.now(),
@@ -122,7 +122,7 @@ impl Diagnostics {
     ) -> Option<R> {
         self.shared.with_leader(|leader, _, _| {
             leader.dispatcher.time_is(now);
-            Ok(read(&leader.dispatcher, leader.limiters.figures(hub)))
+            Ok(read(&leader.dispatcher, leader.limiters.stats(hub)))
         })
     }
 

@@ -32,7 +32,7 @@ impl Diagnostics {
     pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<PartitionQueueStats> {
         let now = self.now();
         let (hanging_after, here) = (self.node().config.patience.hanging, self.node().id);
-        let mut figures = self.read_task_queues(hub, now.at, |dispatcher, limiters| {
+        let mut stats = self.read_task_queues(hub, now.at, |dispatcher, limiters| {
             let unknown = report::unknown_queues(dispatcher);
             PartitionQueueStats {
                 unknown: unknown
@@ -43,17 +43,17 @@ impl Diagnostics {
                 limiters,
             }
         })?;
-        for oldest in figures
+        for oldest in stats
             .queues
             .values_mut()
             .filter_map(|it| it.oldest.as_mut())
         {
             *oldest = *oldest - now.ahead;
         }
-        for Orphans { oldest, .. } in figures.orphans.values_mut() {
+        for Orphans { oldest, .. } in stats.orphans.values_mut() {
             oldest.since = oldest.since - now.ahead;
         }
-        Some(figures)
+        Some(stats)
     }
 
     /// Returns the numbers of a task queue's tenants, or of one of them. With many thousands of tenants, it leaves out the smallest.
@@ -66,18 +66,18 @@ impl Diagnostics {
         queue: &str,
         only: Option<&str>,
     ) -> Result<BTreeMap<Tenant, TenantStats>, ReadError> {
-        let figures = self.read_leader(|leader, _| {
+        let stats = self.read_leader(|leader, _| {
             let dispatcher = &leader.dispatcher;
             Ok((
                 report::tenant_figures(dispatcher, hub, queue, only),
                 UnreadTenants::find(dispatcher, hub, queue),
             ))
         });
-        let (mut figures, unread) = figures.ok_or_else(|| self.not_leading())?;
+        let (mut stats, unread) = stats.ok_or_else(|| self.not_leading())?;
         let (Some(unread), only) = (unread, only.map(Tenant::from)) else {
-            return Ok(figures);
+            return Ok(stats);
         };
-        let count = move || unread.add_to(&mut figures, only.as_ref()).map(|()| figures);
+        let count = move || unread.add_to(&mut stats, only.as_ref()).map(|()| stats);
         let counted = self.node().config.search_thread.run(count).await;
         Ok(counted.map_err(|_| ReadError::Unavailable("the partition has stopped"))??)
     }

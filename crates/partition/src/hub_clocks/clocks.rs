@@ -102,7 +102,7 @@ impl TimeSkipping {
     }
 
     /// Wakes the driver if an applied command has created a timer, or may have left its task hub idle. Must be called under the
-    /// partition's lock, so that no survey overwrites the new timers.
+    /// partition's lock, so that no scan overwrites the new timers.
     pub(crate) fn observe(&self, target: &CommandTarget, effects: &[Effect]) {
         let completed = match target {
             CommandTarget::Turn(key)
@@ -154,10 +154,10 @@ impl TimeSkipping {
         self.hubs.lock().values().filter_map(|it| it.check_at).min()
     }
 
-    /// Returns whether the next step in a task hub needs a survey. If not, schedules the next check.
-    pub(crate) fn needs_survey(&self, id: HubId, clock: &dyn Clock) -> bool {
+    /// Returns whether the next step in a task hub needs a scan. If not, schedules the next check.
+    pub(crate) fn needs_scan(&self, id: HubId, clock: &dyn Clock) -> bool {
         let (mut hubs, real) = (self.hubs.lock(), clock.now());
-        hubs.entry(id).or_default().survey_or_pause(real).is_some()
+        hubs.entry(id).or_default().scan_or_pause(real).is_some()
     }
 
     /// Takes one step in a task hub, and schedules the next one. Returns the timers that are due. All partitions must stay locked
@@ -170,27 +170,27 @@ impl TimeSkipping {
     ) -> Vec<DueTimer> {
         let mut hubs = self.hubs.lock();
         let hub = hubs.entry(id).or_default();
-        let Some(depth) = hub.survey_or_pause(real) else {
+        let Some(depth) = hub.scan_or_pause(real) else {
             return Vec::new();
         };
-        let survey = read((hub.clock.offset(), depth), &hub.clock.awaited());
+        let scan = read((hub.clock.offset(), depth), &hub.clock.awaited());
         let mut notices = Vec::new();
-        let has_jumped = hub.clock.step(real, &survey, &mut notices);
+        let has_jumped = hub.clock.step(real, &scan, &mut notices);
         for notice in notices {
             hub.announce(id, notice);
         }
-        hub.check_after(match has_jumped || !survey.due.is_empty() {
+        hub.check_after(match has_jumped || !scan.due.is_empty() {
             true => Some(Duration::ZERO),
-            false => hub.clock.pause(real, survey.obstacle.as_ref()),
+            false => hub.clock.pause(real, scan.obstacle.as_ref()),
         });
-        survey.due
+        scan.due
     }
 }
 
 impl Hub {
-    /// Returns the survey that the next step needs. If there is none, schedules the next check.
-    fn survey_or_pause(&mut self, real: Timestamp) -> Option<Depth> {
-        let wanted = self.clock.wanted_survey(real);
+    /// Returns the scan that the next step needs. If there is none, schedules the next check.
+    fn scan_or_pause(&mut self, real: Timestamp) -> Option<Depth> {
+        let wanted = self.clock.wanted_scan(real);
         if wanted.is_none() {
             self.check_after(self.clock.pause(real, None));
         }

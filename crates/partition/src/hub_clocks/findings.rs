@@ -29,7 +29,7 @@ pub enum Obstacle {
     Partition,
 }
 
-/// How much of a task hub a survey reads.
+/// How much of a task hub a scan reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Depth {
     /// It ends at the first obstacle.

@@ -17,7 +17,7 @@ pub const OFFSET_MAX: Duration = Duration::from_secs(36_525 * 86_400);
 /// time.
 const OVERSHOOT: Duration = Duration::from_millis(1);
 
-/// Intervals between surveys while a client waits. Completed work triggers a survey at once, but a delivered message or a
+/// Intervals between scans while a client waits. Completed work triggers a scan at once, but a delivered message or a
 /// disconnected worker does not.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -112,7 +112,7 @@ impl HubClock {
         self.advances.remove(&number);
     }
 
-    /// Records a timer that was created since the last survey.
+    /// Records a timer that was created since the last scan.
     pub(super) fn add_timer(&mut self, due: Timestamp) {
         self.first_timer = Some(self.first_timer.map_or(due, |it| it.min(due)));
     }
@@ -138,8 +138,8 @@ impl HubClock {
         Some(first.since(real + self.offset))
     }
 
-    /// Returns the survey that the next step needs; `None` if there is nothing to decide.
-    pub(super) fn wanted_survey(&self, real: Timestamp) -> Option<Depth> {
+    /// Returns the scan that the next step needs; `None` if there is nothing to decide.
+    pub(super) fn wanted_scan(&self, real: Timestamp) -> Option<Depth> {
         let is_forced = self.advances.values().any(|it| it.pace == Pace::Immediate);
         if is_forced || self.until_first_timer(real) == Some(Duration::ZERO) {
             return Some(Depth::Full);
@@ -147,7 +147,7 @@ impl HubClock {
         self.has_requests().then_some(Depth::UntilBusy)
     }
 
-    /// Returns how long the next step can wait if no work is completed; `None` for no limit. `obstacle` is that of the last survey.
+    /// Returns how long the next step can wait if no work is completed; `None` for no limit. `obstacle` is that of the last scan.
     pub(super) fn pause(&self, real: Timestamp, obstacle: Option<&Obstacle>) -> Option<Duration> {
         let interval = match obstacle {
             // The timers are unknown.
@@ -162,28 +162,28 @@ impl HubClock {
             .min()
     }
 
-    /// Moves the clock by at most one jump, and returns whether it has. While the survey has due timers, which the caller must
+    /// Moves the clock by at most one jump, and returns whether it has. While the scan has due timers, which the caller must
     /// fire, the clock does not move and no advance ends.
     pub(super) fn step(
         &mut self,
         real: Timestamp,
-        survey: &HubScan,
+        scan: &HubScan,
         notices: &mut Vec<Notice>,
     ) -> bool {
-        if survey.is_complete {
-            self.first_timer = survey.first_timer;
+        if scan.is_complete {
+            self.first_timer = scan.first_timer;
         }
-        if !survey.due.is_empty() {
+        if !scan.due.is_empty() {
             return false;
         }
-        if survey.obstacle == Some(Obstacle::WorkerClock) {
+        if scan.obstacle == Some(Obstacle::WorkerClock) {
             self.reject(notices);
             return false;
         }
-        if !survey.is_complete {
+        if !scan.is_complete {
             return false;
         }
-        let (offset, is_idle) = (self.offset, survey.obstacle.is_none());
+        let (offset, is_idle) = (self.offset, scan.obstacle.is_none());
         self.advances.retain(|number, it| {
             let has_arrived = it.target <= offset && (is_idle || it.pace == Pace::Immediate);
             notices.extend(has_arrived.then_some(Notice::Advanced(*number, Ok(offset))));
@@ -192,7 +192,7 @@ impl HubClock {
         let advances = self.advances.values();
         let immediate = advances.filter(|it| it.pace == Pace::Immediate);
         let target = match immediate.map(|it| it.target).min() {
-            None if is_idle => self.next_stop(real, survey, notices),
+            None if is_idle => self.next_stop(real, scan, notices),
             target => target,
         };
         self.offset = offset.max(target.unwrap_or(offset));
@@ -203,10 +203,10 @@ impl HubClock {
     fn next_stop(
         &mut self,
         real: Timestamp,
-        survey: &HubScan,
+        scan: &HubScan,
         notices: &mut Vec<Notice>,
     ) -> Option<Duration> {
-        let timer = survey.first_waking_timer;
+        let timer = scan.first_waking_timer;
         let timer = timer.map(|due| due.since(real).saturating_add(OVERSHOOT));
         if let Some(target) = self.advances.values().map(|it| it.target).min() {
             return Some(timer.map_or(target, |it| it.min(target)));
@@ -214,7 +214,7 @@ impl HubClock {
         let timer = timer.filter(|it| *it <= OFFSET_MAX)?;
         let mut is_wanted = false;
         for wait in self.waits.values_mut() {
-            if wait.jumps < JUMPS_MAX && survey.running.contains(&wait.instance) {
+            if wait.jumps < JUMPS_MAX && scan.running.contains(&wait.instance) {
                 is_wanted = true;
                 wait.jumps += 1;
                 if wait.jumps == JUMPS_MAX {

@@ -70,13 +70,13 @@ pub(crate) struct WaitingLimits {
     pub(crate) given_back_items_min: usize,
     /// Bytes for the items that are held because of a code mismatch.
     pub(crate) hold_bytes: usize,
-    /// Bytes for the signs that instances need attention, and as many for timers that cannot wait on disk.
+    /// Bytes for the symptoms of instances that need attention, and as many for timers that cannot wait on disk.
     pub(crate) spare_bytes: usize,
 }
 
 impl WaitingLimits {
     /// Divides a replica's part of [`crate::Memory::waiting`]. Windows take a quarter, and items with failed deliveries and held items each at
-    /// most as much. The rest is for that which cannot leave memory: classes, leases and places.
+    /// most as much. The rest is for that which cannot leave memory: classes, leases and slots.
     pub(crate) fn new(bytes: usize, config: &Config) -> Self {
         Self {
             items: (bytes / 4 / WINDOW_ITEM_BYTES)

@@ -49,7 +49,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Begins to read the marked instances once the index has all of them, and again if signs have had no room.
+    /// Begins to read the marked instances once the index has all of them, and again if symptoms have had no room.
     pub(super) fn follow_state(&mut self) -> Result<(), TableFault> {
         let indexed = &mut self.indexed;
         if !indexed.state.is_complete {
@@ -69,8 +69,8 @@ impl Leader {
         self.timers.len() as u64 + self.indexed.state.alarms
     }
 
-    /// Returns whether some instances may lack their signs for attention.
-    fn lacks_signs(&self) -> bool {
+    /// Returns whether some instances may lack their symptoms.
+    fn lacks_symptoms(&self) -> bool {
         self.symptoms.has_skipped() || !self.indexed.marks.is_empty()
     }
 
@@ -92,7 +92,7 @@ impl Leader {
         self.symptoms.has_spare_room() && !self.indexed.marks.is_empty()
     }
 
-    /// Reads up to `limit` marked instances, if their signs have room.
+    /// Reads up to `limit` marked instances, if their symptoms have room.
     pub(super) fn read_marks(
         &mut self,
         tables: &mut dyn Tables,
@@ -172,7 +172,7 @@ impl Leader {
             self.read_next_page(tables, page, now, notifications)?;
         }
         let paging = self.dispatcher.paging();
-        let is_ticking = paging.has_unread(None) || paging.needs_ticks() || self.lacks_signs();
+        let is_ticking = paging.has_unread(None) || paging.needs_ticks() || self.lacks_symptoms();
         self.indexed.is_ticking = is_ticking;
         Ok(if self.wants_rows() {
             Some(Duration::ZERO)
@@ -183,7 +183,7 @@ impl Leader {
         })
     }
 
-    /// Lets task queues find the holders of their places without reading all active instances.
+    /// Lets task queues find the holders of their slots without reading all active instances.
     pub(crate) fn find_holders(&mut self, tables: &mut PartitionTables) -> Result<(), TableFault> {
         if self.indexed.state.is_complete {
             self.dispatcher

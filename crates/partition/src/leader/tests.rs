@@ -30,15 +30,15 @@ fn do_it(tables: &mut PartitionTables, command: Command) {
 }
 
 /// Returns the completion of the next turn, of which the worker consumes `taken` events.
-fn answered(tables: &mut PartitionTables, taken: u32, actions: Vec<Decided>) -> Command {
+fn turn_completion(tables: &mut PartitionTables, taken: u32, actions: Vec<Decided>) -> Command {
     let turn = dispatch::take_turn(tables, &key(), NOW, false).expect("memory does not fail");
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions,
         events_processed: Some(taken),
         ..TurnResponse::default()
     };
     let context = turn.expect("a turn is ready").context;
-    let turn = decide(&context, answer, NOW, &mut || {
+    let turn = decide(&context, response, NOW, &mut || {
         unreachable!("nothing starts")
     });
     Command::CompleteTurn(Box::new(turn))
@@ -93,7 +93,7 @@ fn failed() -> PartitionTables {
             failure: None,
         },
     };
-    let turn = answered(&mut tables, 1, vec![end]);
+    let turn = turn_completion(&mut tables, 1, vec![end]);
     do_it(&mut tables, turn);
     tables
 }
@@ -113,7 +113,7 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
         undo: Undo::UnhandledFailures,
     };
     do_it(&mut tables, rewind);
-    let first = answered(&mut tables, 0, Vec::new());
+    let first = turn_completion(&mut tables, 0, Vec::new());
     raise(&mut tables);
     let target = CommandTarget::of(&first)
         .before(&mut tables)
@@ -121,7 +121,7 @@ fn the_first_turn_after_a_rewind_is_not_idle_the_next_one_that_takes_nothing_is(
     assert!(matches!(target, CommandTarget::Turn(it) if it == key()));
     do_it(&mut tables, first);
 
-    let second = answered(&mut tables, 0, Vec::new());
+    let second = turn_completion(&mut tables, 0, Vec::new());
     let target = CommandTarget::of(&second)
         .before(&mut tables)
         .expect("readable");
@@ -222,7 +222,7 @@ fn a_new_timer_does_not_fire_before_an_earlier_one_that_is_not_indexed_yet() {
         &mut tables,
         InstanceKey::new(HubId(1), InstanceId::trusted("a")),
     );
-    let first = answered(&mut tables, 1, timer(1, 5));
+    let first = turn_completion(&mut tables, 1, timer(1, 5));
     do_it(&mut tables, first);
     raise(&mut tables);
     tables.write_through().expect("memory");
@@ -234,7 +234,7 @@ fn a_new_timer_does_not_fire_before_an_earlier_one_that_is_not_indexed_yet() {
     tables.write_through().expect("memory");
     let mut leader = new_leader(&mut tables, NOW.into());
     assert_eq!(leader.timer_count(), 0, "only \"a\" is indexed");
-    let second = answered(&mut tables, 1, timer(2, 9));
+    let second = turn_completion(&mut tables, 1, timer(2, 9));
     commit(&mut leader, &mut tables, second);
     let due = leader.timers.take_due(at(9).into(), 10);
     assert!(

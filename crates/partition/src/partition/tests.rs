@@ -107,7 +107,7 @@ async fn an_abandoned_item_comes_again_however_the_clock_is_set_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_that_was_never_sent_does_not_hold_the_turn() {
+async fn a_response_that_was_never_sent_does_not_hold_the_turn() {
     let node = Node::start(Config::default()).await;
     let partition = node.partition();
     node.create("a").await;
@@ -136,11 +136,11 @@ async fn a_turn_whose_caller_gave_up_is_over_once_it_is_committed() {
     node.stall(false);
     claim(&node, &mut stream).await;
     assert!(partition.turn_lease(id).is_none());
-    let answer = longhaul_dispatch::TokenlessResponse {
+    let response = longhaul_dispatch::TokenlessResponse {
         digest: 0,
         is_repeated: false,
     };
-    let found = partition.turn_lease_of(&key("a"), answer);
+    let found = partition.turn_lease_of(&key("a"), response);
     assert!(
         matches!(found, longhaul_dispatch::Attribution::Late),
         "{found:?}"
@@ -422,7 +422,7 @@ async fn a_replica_that_is_about_to_lead_takes_no_completion_for_stale() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_timers_and_late_answers_are_counted() {
+async fn late_timers_and_late_responses_are_counted() {
     let node = Node::start(Config::default()).await;
     let partition = node.partition();
     node.create("a").await;
@@ -431,11 +431,11 @@ async fn late_timers_and_late_answers_are_counted() {
     let lease = partition.turn_lease(id).expect("leased");
     let fire_at = partition.shared.node.clock.now() + Duration::from_secs(5);
     let action = Action::CreateTimer { fire_at };
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: vec![Decided { id: 1, action }],
         ..TurnResponse::default()
     };
-    let completed = partition.complete_turn(lease, answer).await;
+    let completed = partition.complete_turn(lease, response).await;
     completed.expect("committed");
     claim(&node, &mut stream).await;
     // A timer is counted after the task that fires it has received the reply.

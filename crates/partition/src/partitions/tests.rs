@@ -244,9 +244,9 @@ async fn only_the_leader_hands_out_work() {
     for _ in 0..3 {
         let leader = cluster.leader(&ALL).await;
         for at in ALL {
-            let figures = cluster.members[at].partition().diagnostics().figures();
+            let stats = cluster.members[at].partition().diagnostics().figures();
             let expected = if at == leader { (true, 3) } else { (false, 0) };
-            assert_eq!((figures.leads, figures.queued), expected);
+            assert_eq!((stats.leads, stats.queued), expected);
         }
         // Callers that wait at a leader get an error when another replica leads.
         let partition = cluster.members[leader].partition();

@@ -162,11 +162,11 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
             result: None,
             failure: None,
         };
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: vec![Decided { id: 1, action }],
             ..TurnResponse::default()
         };
-        let completed = partition.complete_turn(lease, answer).await;
+        let completed = partition.complete_turn(lease, response).await;
         completed.expect("committed");
     }
     assert!(stream.next().now_or_never().is_none());

@@ -32,7 +32,7 @@ const YIELDS: u32 = 3;
 /// The resolution of timers.
 const TICK: Duration = Duration::from_millis(1);
 
-/// Maximum time for which an entry waits for the answers to its early turns. Its callers wait, too.
+/// Maximum time for which an entry waits for the responses to its early turns. Its callers wait, too.
 const HOLD_MAX: Duration = Duration::from_millis(20);
 
 /// After holds that have timed out, at most two to the power of this many entries are proposed without one.
@@ -95,9 +95,9 @@ impl Pace {
         load.commands < QUIET_COMMANDS_MAX && !self.has_failed
     }
 
-    /// Returns until when a new entry waits for the answers to its early turns; `None` if workers have been too slow for that.
+    /// Returns until when a new entry waits for the responses to its early turns; `None` if workers have been too slow for that.
     ///
-    /// An answer that takes longer than two commits is committed no later if the entry does not wait for it.
+    /// A response that takes longer than two commits is committed no later if the entry does not wait for it.
     pub(super) fn hold(&mut self, now: Instant) -> Option<Instant> {
         let is_skipped = self.skips > 0;
         self.skips = self.skips.saturating_sub(1);

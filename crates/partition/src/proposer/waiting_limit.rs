@@ -11,7 +11,7 @@ use crate::errors::ProposeError;
 use crate::leader::Leader;
 use crate::memory::{Budget, FullBudget};
 
-/// Number of work items, alarms and places that each task hub may always have in a partition.
+/// Number of work items, alarms and slots that each task hub may always have in a partition.
 const RESERVED_ITEMS: usize = 16;
 
 /// Checks whether `command` may follow the commands that are `under_way`.
@@ -40,11 +40,11 @@ pub(super) fn admit<'a>(
         .filter(|it| it.hub == key.hub)
         .collect();
     let alarms = leader.timers.count_of_hub(key.hub, RESERVED_ITEMS);
-    let places = memory::places_in(&leader.dispatcher, key.hub);
-    let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + places + of_hub.len();
+    let slots = memory::places_in(&leader.dispatcher, key.hub);
+    let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + slots + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
         let full = if 2 * memory::instance_slot_bytes(&leader.dispatcher) > leader.memory_bytes() {
-            FullBudget::Places(budget.bytes_max())
+            FullBudget::Slots(budget.bytes_max())
         } else {
             FullBudget::Waiting(budget.bytes_max())
         };

@@ -10,7 +10,7 @@ use crate::errors::ReadError;
 use crate::partition::Partition;
 
 impl Partition {
-    /// Lets a sub-orchestration begin above the limit, if it still waits for a place.
+    /// Lets a sub-orchestration begin above the limit, if it still waits for a slot.
     ///
     /// # Errors
     /// [`ReadError::NotLeader`].

@@ -21,18 +21,18 @@ impl Partition {
         if report.sequence == 0 && report.limiter != 0 {
             self.barrier().await?;
         }
-        let answer = self.shared.with_leader(|leader, _, notifications| {
+        let response = self.shared.with_leader(|leader, _, notifications| {
             let new_id = || fresh_number(&*self.shared.node.randomness).max(1);
             let reported = leader
                 .limiters
                 .report(hub, report, &leader.definitions, new_id);
-            let Some((answer, next_tick)) = reported else {
+            let Some((response, next_tick)) = reported else {
                 return Ok(ReportResponse::Reopen { limiter: 0 });
             };
             leader.tend_by(next_tick, notifications);
-            Ok(answer)
+            Ok(response)
         });
-        answer.ok_or_else(|| self.not_leading())
+        response.ok_or_else(|| self.not_leading())
     }
 
     /// Waits until a session should send a report to the limiter of a hub. Has no effect.

@@ -138,7 +138,7 @@ impl SessionJob<'_> {
         limiter
     }
 
-    /// Follows the vacancies of an answer. The next report tells the limiter that the items of its lookups are loaded.
+    /// Follows the vacancies of a response. The next report tells the limiter that the items of its lookups are loaded.
     async fn follow_vacancies(&self, vacancies: Vec<Vacancy>) -> Option<()> {
         let (shared, mut left) = (self.shared, VecDeque::from(vacancies));
         while !left.is_empty() {
@@ -175,7 +175,7 @@ impl SessionJob<'_> {
     /// Waits until the gate has news, and returns its report; `None` if the session has ended.
     async fn next_with_news(&self, id: SessionId) -> Option<Report> {
         loop {
-            // While windows are filled, each use of the gate reads a page and so makes news, and a limiter on this node answers at once.
+            // While windows are filled, each use of the gate reads a page and so makes news, and a limiter on this node responds at once.
             tokio::task::yield_now().await;
             let report = self.with_gate(|gate| {
                 if gate.has_news(id)? {

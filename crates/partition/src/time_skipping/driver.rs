@@ -1,4 +1,4 @@
-//! The task that surveys task hubs, moves their clocks, and fires the timers that are due by them.
+//! The task that scans task hubs, moves their clocks, and fires the timers that are due by them.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use longhaul_types::HubId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::scan::{Host, Replica, with_survey};
+use super::scan::{Host, Replica, with_scan};
 use crate::errors::ProposeError;
 use crate::hub_clocks::TimeSkipping;
 use crate::hub_clocks::findings::DueTimer;
@@ -19,8 +19,8 @@ const FIRED_MAX: usize = 1_000;
 /// Pause after a partition has rejected to fire timers.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// If surveys take longer than this, the driver pauses for as long, so that other tasks get the partitions' locks.
-const SLOW_SURVEYS: Duration = Duration::from_millis(2);
+/// If scans take longer than this, the driver pauses for as long, so that other tasks get the partitions' locks.
+const SLOW_SCANS: Duration = Duration::from_millis(2);
 
 /// The outcome of a proposed command.
 type Outcome = oneshot::Receiver<Result<Reply, ProposeError>>;
@@ -44,7 +44,7 @@ pub(crate) async fn run(skipping: Arc<TimeSkipping>, host: Weak<impl Host>) {
         }
         if is_rejected {
             sleep(RETRY_DELAY).await;
-        } else if took > SLOW_SURVEYS {
+        } else if took > SLOW_SCANS {
             sleep(took).await;
         }
         let changed = skipping.changed();
@@ -58,13 +58,13 @@ pub(crate) async fn run(skipping: Arc<TimeSkipping>, host: Weak<impl Host>) {
 
 /// Takes one step in a task hub, and schedules the next one. Returns the outcomes of the commands that fire its timers.
 fn check(skipping: &TimeSkipping, host: &impl Host, hub: HubId) -> Vec<Outcome> {
-    // Most changes of a task hub without requests need no survey.
-    if !skipping.needs_survey(hub, &*host.node().clock) {
+    // Most changes of a task hub without requests need no scan.
+    if !skipping.needs_scan(hub, &*host.node().clock) {
         return Vec::new();
     }
-    with_survey(host, hub, |scanner| {
+    with_scan(host, hub, |scanner| {
         let due = skipping.step(hub, scanner.real, |extent, awaited| {
-            scanner.survey(extent, awaited)
+            scanner.scan(extent, awaited)
         });
         let first = &due[..due.len().min(FIRED_MAX)];
         // One command fires its timers in the order of their creation.

@@ -1,6 +1,6 @@
 //! Finds out whether a task hub is idle, and which timers it has.
 //!
-//! A survey reads the records, because a work item stays there until its result is committed. That covers items that are queued,
+//! A scan reads the records, because a work item stays there until its result is committed. That covers items that are queued,
 //! on disk, delayed, held, limited or leased. All partitions are locked together, so no message can pass between two reads.
 
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ pub(super) struct Scanner<'a> {
 }
 
 /// Locks all partitions, and runs `act` before it releases them.
-pub(super) fn with_survey<R>(
+pub(super) fn with_scan<R>(
     host: &impl Host,
     hub: HubId,
     act: impl FnOnce(&mut Scanner<'_>) -> R,
@@ -75,14 +75,14 @@ pub(super) fn with_survey<R>(
 }
 
 impl Scanner<'_> {
-    /// Surveys the task hub, whose clock is ahead by `offset`.
-    pub(super) fn survey(
+    /// Scans the task hub, whose clock is ahead by `offset`.
+    pub(super) fn scan(
         &mut self,
         (offset, depth): (Duration, Depth),
         awaited: &BTreeSet<InstanceId>,
     ) -> HubScan {
         let mut reader = Reader {
-            survey: HubScan::default(),
+            scan: HubScan::default(),
             hub: self.hub,
             real: self.real,
             now: self.real + offset,
@@ -95,7 +95,7 @@ impl Scanner<'_> {
         };
         if count == 0 || !self.cores.iter().all(is_ready) {
             reader.block(Obstacle::Partition);
-            return reader.survey;
+            return reader.scan;
         }
         if self.has_worker_clock {
             reader.block(Obstacle::WorkerClock);
@@ -111,21 +111,21 @@ impl Scanner<'_> {
                     let shared = &self.partitions[index].shared;
                     shared.report(fault);
                     reader.block(Obstacle::Partition);
-                    return reader.survey;
+                    return reader.scan;
                 }
             }
         }
         let is_complete = !reader.has_enough();
-        let mut survey = reader.survey;
-        survey.is_complete = is_complete;
-        survey.due.sort_by_key(|it| (it.fire_at, it.seq));
-        survey
+        let mut scan = reader.scan;
+        scan.is_complete = is_complete;
+        scan.due.sort_by_key(|it| (it.fire_at, it.seq));
+        scan
     }
 }
 
-/// A survey in progress.
+/// A scan in progress.
 struct Reader<'a> {
-    survey: HubScan,
+    scan: HubScan,
     hub: HubId,
     real: Timestamp,
     /// The task hub's time.
@@ -136,13 +136,13 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn block(&mut self, obstacle: Obstacle) {
-        if self.survey.obstacle.is_none() || obstacle == Obstacle::WorkerClock {
-            self.survey.obstacle = Some(obstacle);
+        if self.scan.obstacle.is_none() || obstacle == Obstacle::WorkerClock {
+            self.scan.obstacle = Some(obstacle);
         }
     }
 
     fn has_enough(&self) -> bool {
-        self.depth == Depth::UntilBusy && self.survey.obstacle.is_some()
+        self.depth == Depth::UntilBusy && self.scan.obstacle.is_some()
     }
 
     fn read_records(
@@ -200,19 +200,19 @@ impl Reader<'_> {
             return Ok(());
         }
         if is_running && self.awaited.contains(&key.id) {
-            self.survey.running.insert(key.id.clone());
+            self.scan.running.insert(key.id.clone());
         }
-        let (survey, now, mut count) = (&mut self.survey, self.now, 0);
+        let (scan, now, mut count) = (&mut self.scan, self.now, 0);
         map::visit(tables, key, |seq, timer: &Timer| {
             let fire_at = timer.fire_at;
             let earlier =
                 |first: Option<Timestamp>| Some(first.map_or(fire_at, |it| it.min(fire_at)));
-            survey.first_timer = earlier(survey.first_timer);
+            scan.first_timer = earlier(scan.first_timer);
             if is_running {
-                survey.first_waking_timer = earlier(survey.first_waking_timer);
+                scan.first_waking_timer = earlier(scan.first_waking_timer);
             }
             if fire_at <= now {
-                survey.due.push(DueTimer {
+                scan.due.push(DueTimer {
                     partition,
                     key: key.clone(),
                     execution: execution.clone(),
@@ -232,7 +232,7 @@ impl Reader<'_> {
     /// Looks for undelivered messages. A message counts as delivered only after its target has applied it.
     fn read_messages(&mut self, core: &mut ReadGuard<'_>) -> Result<(), TableFault> {
         let (tables, leader) = core.parts();
-        let Some(leader) = leader.filter(|_| self.survey.obstacle.is_none()) else {
+        let Some(leader) = leader.filter(|_| self.scan.obstacle.is_none()) else {
             return Ok(());
         };
         for target in leader.outbox.keys() {

@@ -9,7 +9,7 @@ use crate::testing::key;
 const REAL: Timestamp = Timestamp::EPOCH;
 const HOUR: Duration = Duration::from_secs(3_600);
 
-/// Returns the survey of an idle task hub in which the instance `a` runs, with its first timer at an offset.
+/// Returns the scan of an idle task hub in which the instance `a` runs, with its first timer at an offset.
 fn idle(timer: Option<Duration>) -> HubScan {
     let timer = timer.map(|it| REAL + it);
     HubScan {
@@ -48,9 +48,9 @@ fn with_due_timer() -> HubScan {
 }
 
 /// Takes a step, and returns the offset afterwards with the notices.
-fn step(clock: &mut HubClock, survey: &HubScan) -> (Duration, Vec<Notice>) {
+fn step(clock: &mut HubClock, scan: &HubScan) -> (Duration, Vec<Notice>) {
     let (before, mut notices) = (clock.offset(), Vec::new());
-    let has_jumped = clock.step(REAL, survey, &mut notices);
+    let has_jumped = clock.step(REAL, scan, &mut notices);
     assert_eq!(has_jumped, clock.offset() > before);
     (clock.offset(), notices)
 }
@@ -64,10 +64,10 @@ fn awaiting(id: &str) -> HubClock {
 #[test]
 fn a_wait_moves_the_clock_of_an_idle_hub_just_past_the_next_timer() {
     let mut clock = HubClock::default();
-    assert_eq!(clock.wanted_survey(REAL), None);
+    assert_eq!(clock.wanted_scan(REAL), None);
     assert_eq!(step(&mut clock, &idle(Some(HOUR))).0, Duration::ZERO);
     let wait = clock.add_wait(key("a").id);
-    assert_eq!(clock.wanted_survey(REAL), Some(Depth::UntilBusy));
+    assert_eq!(clock.wanted_scan(REAL), Some(Depth::UntilBusy));
     assert_eq!(step(&mut clock, &idle(None)).0, Duration::ZERO);
     assert_eq!(step(&mut clock, &idle(Some(HOUR))).0, HOUR + OVERSHOOT);
     clock.remove(wait);
@@ -76,7 +76,7 @@ fn a_wait_moves_the_clock_of_an_idle_hub_just_past_the_next_timer() {
 
 #[test]
 fn obstacles_and_due_timers_stop_the_clock() {
-    for survey in [
+    for scan in [
         busy(),
         blocked(Obstacle::Message),
         blocked(Obstacle::Partition),
@@ -84,7 +84,7 @@ fn obstacles_and_due_timers_stop_the_clock() {
     ] {
         let mut clock = awaiting("a");
         clock.add_advance(HOUR, Pace::Stepwise).expect("near");
-        assert_eq!(step(&mut clock, &survey), (Duration::ZERO, Vec::new()));
+        assert_eq!(step(&mut clock, &scan), (Duration::ZERO, Vec::new()));
     }
 }
 
@@ -100,12 +100,12 @@ fn a_wait_ignores_the_timers_of_suspended_instances_and_those_that_mean_never() 
         first_waking_timer: None,
         ..idle(Some(HOUR))
     };
-    for survey in [
+    for scan in [
         suspended,
         idle(Some(OFFSET_MAX)),
         idle(Some(80 * OFFSET_MAX)),
     ] {
-        assert_eq!(step(&mut awaiting("a"), &survey).0, Duration::ZERO);
+        assert_eq!(step(&mut awaiting("a"), &scan).0, Duration::ZERO);
     }
 }
 
@@ -119,7 +119,7 @@ fn each_wait_causes_a_limited_number_of_jumps() {
     assert_eq!(clock.offset(), JUMPS_MAX * HOUR + OVERSHOOT);
     assert_eq!(notices, [Notice::Exhausted(key("a").id)]);
     assert!(clock.is_exhausted(&key("a").id) && !clock.is_exhausted(&key("b").id));
-    assert_eq!(clock.wanted_survey(REAL), None);
+    assert_eq!(clock.wanted_scan(REAL), None);
     clock.add_wait(key("a").id);
     let next = (JUMPS_MAX + 1) * HOUR;
     assert_eq!(step(&mut clock, &idle(Some(next))).0, next + OVERSHOOT);
@@ -152,7 +152,7 @@ fn a_wait_does_not_jump_past_the_target_of_an_advance() {
 fn an_immediate_advance_ignores_work_but_ends_only_after_the_due_timers_have_fired() {
     let mut clock = HubClock::default();
     let advance = clock.add_advance(2 * HOUR, Pace::Immediate).expect("near");
-    assert_eq!(clock.wanted_survey(REAL), Some(Depth::Full));
+    assert_eq!(clock.wanted_scan(REAL), Some(Depth::Full));
     assert_eq!(step(&mut clock, &busy()), (2 * HOUR, Vec::new()));
     assert_eq!(step(&mut clock, &with_due_timer()).1, []);
     let (_, notices) = step(&mut clock, &busy());
@@ -172,12 +172,12 @@ fn an_advance_cannot_exceed_the_maximum_offset() {
 
 #[test]
 fn workers_with_their_own_clock_reject_advances_and_are_reported_once() {
-    let (mut clock, survey) = (awaiting("a"), blocked(Obstacle::WorkerClock));
+    let (mut clock, scan) = (awaiting("a"), blocked(Obstacle::WorkerClock));
     let advance = clock.add_advance(HOUR, Pace::Immediate).expect("near");
     let rejected = Notice::Advanced(advance, Err(AdvanceError::WorkerClock));
     let notices = vec![rejected, Notice::WorkerClock];
-    assert_eq!(step(&mut clock, &survey), (Duration::ZERO, notices));
-    assert_eq!(step(&mut clock, &survey), (Duration::ZERO, Vec::new()));
+    assert_eq!(step(&mut clock, &scan), (Duration::ZERO, notices));
+    assert_eq!(step(&mut clock, &scan), (Duration::ZERO, Vec::new()));
 }
 
 #[test]
@@ -193,6 +193,6 @@ fn timers_are_watched_without_requests_once_there_is_an_offset() {
     assert_eq!(clock.pause(REAL, None), Some(2 * HOUR));
     clock.add_timer(REAL + 2 * HOUR);
     assert_eq!(clock.pause(REAL, None), Some(HOUR));
-    assert_eq!(clock.wanted_survey(REAL), None);
-    assert_eq!(clock.wanted_survey(REAL + HOUR), Some(Depth::Full));
+    assert_eq!(clock.wanted_scan(REAL), None);
+    assert_eq!(clock.wanted_scan(REAL + HOUR), Some(Depth::Full));
 }

@@ -27,8 +27,8 @@ async fn makes_a_timer(node: &Node, stream: &mut WorkerStream, lasts: Duration) 
     let id = claim(node, stream).await;
     let lease = node.partition().turn_lease(id).expect("leased");
     let fire_at = lease.context.started_at + lasts;
-    let answer = only(Action::CreateTimer { fire_at });
-    let completed = node.partition().complete_turn(lease, answer).await;
+    let response = only(Action::CreateTimer { fire_at });
+    let completed = node.partition().complete_turn(lease, response).await;
     completed.expect("committed");
 }
 

@@ -68,28 +68,28 @@ fn begun<T>(mut call: Committing<'_, T>) -> Committing<'_, T> {
 }
 
 /// Begins to complete a leased turn.
-fn answered(partition: &Partition, turn: LeaseId) -> Committing<'_, bool> {
+fn respond(partition: &Partition, turn: LeaseId) -> Committing<'_, bool> {
     let lease = partition.turn_lease(turn).expect("leased");
-    let answer = schedules_an_activity();
-    begun(partition.complete_turn(lease, answer).boxed())
+    let response = schedules_an_activity();
+    begun(partition.complete_turn(lease, response).boxed())
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_turn_is_handed_out_before_the_result_is_committed_and_its_answer_waits() {
+async fn a_turn_is_handed_out_before_the_result_is_committed_and_its_response_waits() {
     let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
     let partition = waiting.partition.clone();
     let completed = begun(partition.complete_activity(activity, result()).boxed());
     let turn = waiting.next().await.expect("the turn is early");
-    let answered = answered(&partition, turn);
+    let responded = respond(&partition, turn);
     assert_eq!(
         waiting.next().await,
         None,
         "the next activity waits for the commit"
     );
     waiting.node.stall(false);
-    let (completed, answered) = join(completed, answered).await;
+    let (completed, responded) = join(completed, responded).await;
     completed.expect("committed");
-    answered.expect("committed");
+    responded.expect("committed");
     waiting.next().await.expect("the next activity");
     // OrchestratorStarted, TaskCompleted, TaskScheduled.
     assert_eq!(waiting.later_events().await, 3);
@@ -110,7 +110,7 @@ async fn without_the_setting_a_turn_waits_for_the_commit() {
     waiting.next().await.expect("the turn");
 }
 
-/// Settings with which early turns are handed out although their answers will be stale.
+/// Settings with which early turns are handed out although their responses will be stale.
 fn risky() -> Config {
     Config {
         risks_stale_early_turns: true,
@@ -126,14 +126,14 @@ async fn a_result_and_its_turn_are_one_entry() {
     let before = partition.group().last_written();
     let completed = begun(partition.complete_activity(activity, result()).boxed());
     let turn = waiting.next().await.expect("the turn is early");
-    answered(&partition, turn).await.expect("committed");
+    respond(&partition, turn).await.expect("committed");
     completed.await.expect("committed");
     assert_eq!(waiting.later_events().await, 3);
     assert_eq!(partition.group().last_written() - before, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_result_is_committed_although_its_turn_gets_no_answer() {
+async fn a_result_is_committed_although_its_turn_gets_no_response() {
     let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
     waiting.node.stall(false);
     let partition = waiting.partition.clone();
@@ -141,7 +141,7 @@ async fn a_result_is_committed_although_its_turn_gets_no_answer() {
     let turn = waiting.next().await.expect("the turn is early");
     let completed = tokio::time::timeout(Duration::from_millis(25), completed).await;
     completed.expect("after the hold").expect("committed");
-    assert!(answered(&partition, turn).await.expect("committed"));
+    assert!(respond(&partition, turn).await.expect("committed"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -153,7 +153,7 @@ async fn a_turn_waits_for_the_commit_if_an_earlier_command_may_reach_the_instanc
     waiting.node.stall(false);
     completed.await.expect("committed");
     let turn = waiting.next().await.expect("the turn");
-    assert!(answered(&partition, turn).await.expect("committed"));
+    assert!(respond(&partition, turn).await.expect("committed"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +189,7 @@ async fn overtaken(partition: &Partition, activity: ActivityLease) -> Committing
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
+async fn a_response_is_dropped_if_the_turn_now_begins_with_another_message() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let _recording = metrics::set_default_local_recorder(&recorder);
     let has_dropped = |count| {
@@ -200,40 +200,48 @@ async fn an_answer_is_dropped_if_the_turn_now_begins_with_another_message() {
     let partition = waiting.partition.clone();
     let completed = overtaken(&partition, activity).await;
     let turn = waiting.next().await.expect("the turn is early");
-    let answered = answered(&partition, turn);
+    let responded = respond(&partition, turn);
     assert!(has_dropped(0));
     waiting.node.stall(false);
     completed.await.expect("committed");
-    assert!(!answered.await.expect("the worker gets no error"));
+    assert!(!responded.await.expect("the worker gets no error"));
     assert!(has_dropped(1));
     assert!(partition.turn_lease(turn).is_none(), "the lease has ended");
-    assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
+    assert_eq!(
+        waiting.later_events().await,
+        0,
+        "the response has no effect"
+    );
     let turn = waiting.next().await.expect("the turn is offered again");
     let lease = partition.turn_lease(turn).expect("leased");
     assert_eq!(lease.context.dispatched, 2, "suspended, and the result");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_answer_without_a_token_is_not_taken_for_that_of_the_next_turn() {
+async fn a_late_response_without_a_token_is_not_taken_for_that_of_the_next_turn() {
     let (mut waiting, activity) = Waiting::for_activity(risky()).await;
     let partition = waiting.partition.clone();
     let completed = overtaken(&partition, activity).await;
     waiting.next().await.expect("the turn is early");
     waiting.node.stall(false);
     completed.await.expect("committed");
-    assert_eq!(waiting.next().await, None, "the worker has not answered");
+    assert_eq!(waiting.next().await, None, "the worker has not responded");
 
-    let answer = longhaul_dispatch::TokenlessResponse {
+    let response = longhaul_dispatch::TokenlessResponse {
         digest: 0,
         is_repeated: false,
     };
-    let longhaul_dispatch::Attribution::Lease(lease) = partition.turn_lease_of(&key("a"), answer)
+    let longhaul_dispatch::Attribution::Lease(lease) = partition.turn_lease_of(&key("a"), response)
     else {
         panic!("the early turn is leased");
     };
-    let answered = partition.complete_turn(lease, schedules_an_activity());
-    assert!(!answered.await.expect("the worker gets no error"));
-    assert_eq!(waiting.later_events().await, 0, "the answer has no effect");
+    let responded = partition.complete_turn(lease, schedules_an_activity());
+    assert!(!responded.await.expect("the worker gets no error"));
+    assert_eq!(
+        waiting.later_events().await,
+        0,
+        "the response has no effect"
+    );
     waiting.next().await.expect("the turn is offered again");
 }
 
@@ -253,22 +261,22 @@ async fn a_hub_whose_worker_echoes_no_tokens_gets_no_early_turns() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_answer_fails_if_the_leader_ends_before_the_commit() {
+async fn a_response_fails_if_the_leader_ends_before_the_commit() {
     let (mut waiting, activity) = Waiting::for_activity(Config::default()).await;
     let partition = waiting.partition.clone();
     let completed = begun(partition.complete_activity(activity, result()).boxed());
     let turn = waiting.next().await.expect("the turn is early");
     let lease = partition.turn_lease(turn).expect("leased");
-    let answered = begun(
+    let responded = begun(
         partition
             .complete_turn(lease, TurnResponse::default())
             .boxed(),
     );
     let retired = waiting.node.partitions.retire(PartitionId(0));
-    let (answered, completed, ()) = futures::join!(answered, completed, retired);
+    let (responded, completed, ()) = futures::join!(responded, completed, retired);
     assert!(
-        matches!(answered, Err(ProposeError::NotApplied(_))),
-        "{answered:?}"
+        matches!(responded, Err(ProposeError::NotApplied(_))),
+        "{responded:?}"
     );
     completed.expect_err("nothing was committed");
 }
@@ -282,10 +290,10 @@ async fn an_early_turn_that_is_abandoned_is_offered_to_another_stream() {
     let mut other = waiting.node.stream(1);
     partition.abandon(turn, AbandonDelay::Backoff);
     let again = claim(&waiting.node, &mut other).await;
-    let answered = answered(&partition, again);
+    let responded = respond(&partition, again);
     waiting.node.stall(false);
     completed.await.expect("committed");
-    answered.await.expect("committed");
+    responded.await.expect("committed");
     assert_eq!(waiting.later_events().await, 3);
 }
 
@@ -301,8 +309,8 @@ async fn a_result_that_is_sent_twice_is_in_the_turn_once() {
     let lease = partition.turn_lease(turn).expect("leased");
     assert_eq!(lease.context.dispatched, 1);
     waiting.node.stall(false);
-    let answered = partition.complete_turn(lease, schedules_an_activity());
-    answered.await.expect("committed");
+    let responded = partition.complete_turn(lease, schedules_an_activity());
+    responded.await.expect("committed");
     first.await.expect("committed");
     second.await.expect("it came too late");
 }
@@ -334,7 +342,7 @@ async fn the_message_of_an_early_turn_is_committed_although_the_turn_is_held() {
     discarded.expect("needs no commit");
     waiting.node.stall(false);
     completed.await.expect("committed");
-    assert_eq!(waiting.next().await, None, "this stream has refused it");
+    assert_eq!(waiting.next().await, None, "this stream has rejected it");
     assert_eq!(partition.diagnostics().figures().held, [1, 0, 0]);
     assert_eq!(waiting.later_events().await, 0);
 

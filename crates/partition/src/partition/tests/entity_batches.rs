@@ -98,7 +98,7 @@ impl Stage {
             let (token, names) = Self::claim(&mut worker).await;
             let (batch, lease) = (names.join(" "), self.lease(&token));
             let failure = event::failure_details("Error", "no");
-            let answer = match batch.contains("poison") {
+            let response = match batch.contains("poison") {
                 true => BatchResponse {
                     failure: Some(failure.clone()),
                     ..BatchResponse::default()
@@ -111,7 +111,7 @@ impl Stage {
             };
             let done = match batch.contains("large") {
                 true => partition.reject_batch(lease, failure).await,
-                false => partition.complete_batch(lease, answer).await,
+                false => partition.complete_batch(lease, response).await,
             };
             done.expect("committed");
             batches.push(batch);
@@ -188,10 +188,10 @@ async fn a_held_signal_is_offered_again_when_the_payload_limit_changes() {
     let (partition, failure) = (stage.partition(), event::failure_details("Error", "no"));
     let rejected = partition.reject_batch(stage.lease(&token), failure);
     rejected.await.expect("held");
-    let patience = Duration::from_secs(60);
-    assert!(timeout(patience, worker.next()).await.is_err());
+    let limit = Duration::from_secs(60);
+    assert!(timeout(limit, worker.next()).await.is_err());
     stage.0.members[0].partitions.retry_held_entities(HUB);
-    let claimed = timeout(patience, Stage::claim(&mut worker)).await;
+    let claimed = timeout(limit, Stage::claim(&mut worker)).await;
     assert_eq!(claimed.expect("offered").1, ["large"]);
 }
 

@@ -84,13 +84,13 @@ async fn fill(node: &Node) -> Vec<String> {
             other => panic!("{other:?}"),
         }
     }
-    panic!("nothing was refused");
+    panic!("nothing was rejected");
 }
 
-async fn answer_turn(node: &Node, actions: Vec<Action>) {
+async fn complete_next_turn(node: &Node, actions: Vec<Action>) {
     let mut stream = node.stream(1);
     let lease = node.partition().turn_lease(claim(node, &mut stream).await);
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: (1..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
@@ -99,7 +99,7 @@ async fn answer_turn(node: &Node, actions: Vec<Action>) {
     };
     let completed = node
         .partition()
-        .complete_turn(lease.expect("leased"), answer)
+        .complete_turn(lease.expect("leased"), response)
         .await;
     completed.expect("committed");
 }
@@ -245,11 +245,11 @@ async fn the_timers_of_an_execution_leave_memory_when_it_ends() {
         let (case, fire_at) = (format!("{command:?} {turn:?}"), node.clock.now() + MONTH);
         for id in ["a", "b"] {
             node.create(id).await;
-            answer_turn(&node, vec![Action::CreateTimer { fire_at }; 3]).await;
+            complete_next_turn(&node, vec![Action::CreateTimer { fire_at }; 3]).await;
         }
         node.partition().propose(command).await.expect("committed");
         if let Some(actions) = turn {
-            answer_turn(&node, actions).await;
+            complete_next_turn(&node, actions).await;
         }
         assert_eq!(
             node.partition().diagnostics().figures().timers,
@@ -294,13 +294,13 @@ async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
         let signal = signal("@a@b", request, None);
         partition.propose(signal).await.expect("committed");
         let lease = partition.batch_lease(claim(&node, &mut stream).await);
-        let answer = BatchResponse {
+        let response = BatchResponse {
             results: vec![OperationResult::Completed(None)],
             state: state.map(Bytes::from),
             ..BatchResponse::default()
         };
         partition
-            .complete_batch(lease.expect("leased"), answer)
+            .complete_batch(lease.expect("leased"), response)
             .await
             .expect("committed");
         assert_eq!(written_alarms().await, alarms, "{request}");
@@ -310,20 +310,20 @@ async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
     assert_eq!(written_alarms().await, 1, "only that of the signal");
 }
 
-/// Answers the next turn, but takes no other work. Returns whether that was accepted.
+/// Completes the next turn, but takes no other work. Returns whether that was accepted.
 async fn is_accepted(node: &Node, actions: impl IntoIterator<Item = Action>) -> bool {
     let mut turns = node.stream_with([1, 0, 0]);
-    is_answer_accepted(node, claim(node, &mut turns).await, actions).await
+    is_response_accepted(node, claim(node, &mut turns).await, actions).await
 }
 
-async fn is_answer_accepted(
+async fn is_response_accepted(
     node: &Node,
     lease: LeaseId,
     actions: impl IntoIterator<Item = Action>,
 ) -> bool {
     let partition = node.partition();
     let lease = partition.turn_lease(lease);
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: (1..)
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
@@ -331,7 +331,7 @@ async fn is_answer_accepted(
         ..TurnResponse::default()
     };
     let outcome = partition
-        .complete_turn(lease.expect("leased"), answer)
+        .complete_turn(lease.expect("leased"), response)
         .await;
     partition.checkpoint().await.expect("written");
     match outcome {
@@ -397,15 +397,15 @@ async fn instances_get_no_further_versions_but_those_that_have_one_go_on() {
         leases.push(claim(&node, &mut stream).await);
     }
     for (version, lease) in leases.iter().enumerate().take(256) {
-        let answer = [continues_as(&version.to_string())];
-        assert!(is_answer_accepted(&node, *lease, answer).await);
+        let actions = [continues_as(&version.to_string())];
+        assert!(is_response_accepted(&node, *lease, actions).await);
     }
     // These turns are the last of their classes.
     assert!(is_accepted(&node, [continues_as("another")]).await);
     let mut turns = node.stream_with([1, 0, 0]);
     let with_activities = claim(&node, &mut turns).await;
-    assert!(!is_answer_accepted(&node, leases[256], [continues_as("further")]).await);
-    assert!(is_answer_accepted(&node, with_activities, [activity(0), activity(1)]).await);
+    assert!(!is_response_accepted(&node, leases[256], [continues_as("further")]).await);
+    assert!(is_response_accepted(&node, with_activities, [activity(0), activity(1)]).await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -50,7 +50,7 @@ impl ClaimTransport for Recorder {
     fn claim(&self, _: LinkId, _: HubId, claim: Claim) -> Sent<Given> {
         let (respond, response) = oneshot::channel();
         self.claims.lock().push((claim, respond));
-        response.map(|given| Ok(given.expect("answered"))).boxed()
+        response.map(|given| Ok(given.expect("responded"))).boxed()
     }
 
     fn report_leases(&self, _: LinkId, leased: Leased) -> Sent<Vec<u64>> {

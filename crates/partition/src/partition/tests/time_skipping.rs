@@ -51,11 +51,11 @@ impl Node {
         let now = lease.context.started_at;
         let first = i32::try_from(lease.context.history_events).expect("short");
         let actions = decide(now).into_iter().zip(first..);
-        let answer = TurnResponse {
+        let response = TurnResponse {
             actions: actions.map(|(action, id)| Decided { id, action }).collect(),
             ..TurnResponse::default()
         };
-        let completed = partition.complete_turn(lease, answer).await;
+        let completed = partition.complete_turn(lease, response).await;
         assert!(completed.expect("committed"));
         (key.id.to_string(), now)
     }

@@ -69,15 +69,19 @@ pub(super) fn elect_again(node: &Node) {
     shared.wake(notifications);
 }
 
-/// Answers the next turn, and returns its instance and the number of its new events.
-async fn answer(node: &Node, stream: &mut WorkerStream, actions: Vec<Action>) -> (String, u32) {
+/// Completes the next turn, and returns its instance and the number of its new events.
+async fn complete_next_turn(
+    node: &Node,
+    stream: &mut WorkerStream,
+    actions: Vec<Action>,
+) -> (String, u32) {
     let lease = node
         .partition()
         .turn_lease(claim(node, stream).await)
         .expect("leased");
     let turn = (lease.context.key.id.to_string(), lease.context.dispatched);
     let ids = lease.context.turn as i32 * 1_000..;
-    let answer = TurnResponse {
+    let response = TurnResponse {
         actions: ids
             .zip(actions)
             .map(|(id, action)| Decided { id, action })
@@ -85,7 +89,7 @@ async fn answer(node: &Node, stream: &mut WorkerStream, actions: Vec<Action>) ->
         ..TurnResponse::default()
     };
     node.partition()
-        .complete_turn(lease, answer)
+        .complete_turn(lease, response)
         .await
         .expect("committed");
     turn
@@ -97,7 +101,7 @@ async fn complete_next(node: &Node, stream: &mut WorkerStream) -> String {
         result: None,
         failure: None,
     };
-    answer(node, stream, vec![complete]).await.0
+    complete_next_turn(node, stream, vec![complete]).await.0
 }
 
 async fn define(node: &Node, definition: Definition) {
@@ -227,7 +231,7 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
     let timers = (0..300).rev().map(|nth| Action::CreateTimer {
         fire_at: first + nth * SECOND,
     });
-    answer(&node, &mut stream, timers.collect()).await;
+    complete_next_turn(&node, &mut stream, timers.collect()).await;
     checkpoint().await;
     assert_eq!(
         (
@@ -240,7 +244,10 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
         if nth % 100 == 50 {
             elect_again(&node);
         }
-        assert_eq!(answer(&node, &mut stream, Vec::new()).await.1, 1);
+        assert_eq!(
+            complete_next_turn(&node, &mut stream, Vec::new()).await.1,
+            1
+        );
         let late = began.elapsed() - (60 + nth) * SECOND;
         assert!(
             late < SECOND / 10 && in_memory(&node).1 == 0,
@@ -258,9 +265,9 @@ async fn written_timers_fire_in_time_however_far_apart_they_are() {
     let timers = DUE.map(|due| Action::CreateTimer {
         fire_at: now + due * SECOND,
     });
-    answer(&node, &mut stream, timers.into()).await;
+    complete_next_turn(&node, &mut stream, timers.into()).await;
     for due in DUE {
-        let turn = answer(&node, &mut stream, Vec::new());
+        let turn = complete_next_turn(&node, &mut stream, Vec::new());
         let turn = tokio::time::timeout_at(began + due * SECOND + SECOND / 10, turn);
         assert_eq!(turn.await.expect("fires in time").1, 1);
         assert!(began.elapsed() >= due * SECOND);
@@ -274,7 +281,7 @@ async fn a_timer_in_memory_does_not_pass_one_on_disk() {
     let (mut stream, fire_at) = (node.stream(1), node.clock.now() + 60 * SECOND + SECOND / 2);
     for name in ["a", "b"] {
         node.create(name).await;
-        answer(&node, &mut stream, vec![Action::CreateTimer { fire_at }]).await;
+        complete_next_turn(&node, &mut stream, vec![Action::CreateTimer { fire_at }]).await;
         pass(fire_at.since(node.clock.now()).saturating_sub(SECOND / 10)).await;
     }
     assert_eq!(in_memory(&node).1, 1);
@@ -290,7 +297,7 @@ async fn a_new_leader_has_unwritten_work_before_the_next_checkpoint() {
     checkpoint().await;
     let fire_at = node.clock.now() + 60 * SECOND;
     let timer = vec![Action::CreateTimer { fire_at }];
-    answer(&node, &mut node.stream(1), timer).await;
+    complete_next_turn(&node, &mut node.stream(1), timer).await;
     node.create("b").await;
     elect_again(&node);
     assert_eq!(in_memory(&node), (1, 1));
@@ -384,7 +391,7 @@ async fn other_tasks_run_while_a_new_leader_fills_the_window_of_a_task_queue() {
     };
     node.create("fan-out").await;
     let activity = schedules_an_activity().actions.remove(0).action;
-    answer(&node, &mut node.stream(1), vec![activity; ITEMS]).await;
+    complete_next_turn(&node, &mut node.stream(1), vec![activity; ITEMS]).await;
     define(&node, definition).await;
     checkpoint().await;
     elect_again(&node);
@@ -402,33 +409,33 @@ async fn other_tasks_run_while_a_new_leader_fills_the_window_of_a_task_queue() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_begins_no_instance_before_it_has_counted_all_places() {
+async fn a_new_leader_begins_no_instance_before_it_has_counted_all_slots() {
     // More than it counts at a time.
-    const PLACES: usize = 1_200;
+    const SLOTS: usize = 1_200;
     let node = Node::start(Config::default()).await;
     let limiter = Arc::new(LocalLimiter(node.partitions.downgrade()));
     node.partitions.task_queues().set_transport(limiter);
     let definition = Definition {
         limits: Limits {
-            instances: Some(PLACES as u32),
+            instances: Some(SLOTS as u32),
             ..Limits::default()
         },
         ..Definition::default()
     };
     define(&node, definition).await;
-    create_many(&node, PLACES + 10).await;
+    create_many(&node, SLOTS + 10).await;
     let mut stream = node.stream(1);
-    for _ in 0..PLACES {
-        answer(&node, &mut stream, Vec::new()).await;
+    for _ in 0..SLOTS {
+        complete_next_turn(&node, &mut stream, Vec::new()).await;
     }
     checkpoint().await;
     elect_again(&node);
     let further = tokio::time::timeout(60 * SECOND, claim(&node, &mut stream)).await;
-    further.expect_err("all places are taken");
+    further.expect_err("all slots are taken");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
+async fn a_backlog_gets_the_tenants_and_the_slots_of_a_new_task_queue() {
     let node = Node::start(Config {
         window_items_max: 16,
         ..config()
@@ -437,7 +444,7 @@ async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
     create_many(&node, 100).await;
     let mut stream = node.stream(1);
     for _ in 0..3 {
-        answer(&node, &mut stream, Vec::new()).await;
+        complete_next_turn(&node, &mut stream, Vec::new()).await;
     }
     let definition = Definition {
         tenant: "id-prefix::".parse().ok(),
@@ -465,12 +472,12 @@ async fn a_backlog_gets_the_tenants_and_the_places_of_a_new_task_queue() {
             BTreeMap::from_iter(tenants),
             [("a", (49, 1)), ("b", (48, 2)), ("c", (1, 0))].into()
         );
-        let figures = node
+        let stats = node
             .partition()
             .diagnostics()
             .task_queue_figures(None)
             .expect("it leads");
-        assert_eq!(figures.queues[&(HUB, "default".into())].waiting, 98);
+        assert_eq!(stats.queues[&(HUB, "default".into())].waiting, 98);
         let inspection = node
             .partition()
             .diagnostics()
@@ -581,7 +588,7 @@ async fn node_with_tenants(config: Config) -> Node {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tenant_whose_place_is_freed_does_not_wait_for_a_lap_over_the_full_ones() {
+async fn a_tenant_whose_slot_is_freed_does_not_wait_for_a_lap_over_the_full_ones() {
     let node = node_with_tenants(Config {
         window_items_max: 16,
         ..config()
@@ -590,7 +597,7 @@ async fn a_tenant_whose_place_is_freed_does_not_wait_for_a_lap_over_the_full_one
     let mut stream = node.stream(1);
     for tenant in 0..100 {
         node.create(&format!("{tenant}:1")).await;
-        answer(&node, &mut stream, Vec::new()).await;
+        complete_next_turn(&node, &mut stream, Vec::new()).await;
         node.create(&format!("{tenant}:2")).await;
     }
     let idle = tokio::time::timeout(10 * SECOND, claim(&node, &mut stream)).await;
@@ -602,7 +609,7 @@ async fn a_tenant_whose_place_is_freed_does_not_wait_for_a_lap_over_the_full_one
             .propose(terminate)
             .await
             .expect("committed");
-        let (next, _) = answer(&node, &mut stream, Vec::new()).await;
+        let (next, _) = complete_next_turn(&node, &mut stream, Vec::new()).await;
         assert_eq!(next, format!("{tenant}:2"));
         assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
     }
@@ -625,7 +632,8 @@ async fn given_back_items_of_a_full_tenant_do_not_hide_those_of_another_one() {
     let mut new = node.stream(1);
     let mut tenants = Vec::new();
     for _ in 0..2 {
-        let next = tokio::time::timeout(90 * SECOND, answer(&node, &mut new, Vec::new()));
+        let next =
+            tokio::time::timeout(90 * SECOND, complete_next_turn(&node, &mut new, Vec::new()));
         let (id, _) = next.await.expect("both tenants have room");
         tenants.push(id[..1].to_owned());
     }
@@ -634,7 +642,7 @@ async fn given_back_items_of_a_full_tenant_do_not_hide_those_of_another_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn starts_are_rejected_when_the_places_of_sleeping_instances_fill_the_memory() {
+async fn starts_are_rejected_when_the_slots_of_sleeping_instances_fill_the_memory() {
     const BYTES: usize = 100_000;
     let node = node_with_tenants(Config {
         node_waiting_bytes_max: BYTES,
@@ -648,8 +656,8 @@ async fn starts_are_rejected_when_the_places_of_sleeping_instances_fill_the_memo
             .propose(creation(&format!("{tenant}:1")))
             .await
         {
-            Ok(_) => drop(answer(&node, &mut stream, Vec::new()).await),
-            Err(ProposeError::MemoryFull(crate::FullBudget::Places(BYTES))) => {
+            Ok(_) => drop(complete_next_turn(&node, &mut stream, Vec::new()).await),
+            Err(ProposeError::MemoryFull(crate::FullBudget::Slots(BYTES))) => {
                 assert!(tenant >= BYTES / 200, "after only {tenant} instances");
                 return;
             }
