@@ -33,7 +33,7 @@ pub(crate) async fn watch(world: World, partitions: Partitions) {
         let queued: u64 = partitions
             .all_hosted()
             .iter()
-            .map(|it| it.diagnostics().figures().queued)
+            .map(|it| it.diagnostics().stats().queued)
             .sum();
         let before = std::mem::replace(&mut handed_out, world.handed_out());
         looks = if queued > 0 && before == handed_out {

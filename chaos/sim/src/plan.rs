@@ -38,7 +38,7 @@ pub struct Plan {
     /// Bytes of log after which storage is made durable.
     pub durable_checkpoint_bytes: u64,
     /// Bytes of instances kept in memory.
-    pub resident_bytes_max: usize,
+    pub cache_bytes_max: usize,
     /// Maximum number of log entries in flight.
     pub entries_in_flight_max: usize,
     /// Maximum number of commands in a log entry.
@@ -301,7 +301,7 @@ impl Plan {
                 Duration::from_secs(1),
             ]),
             durable_checkpoint_bytes: rng.pick(&[2 << 10, 16 << 10, 1 << 20]),
-            resident_bytes_max: rng.pick(&[0, 4 << 10, 1 << 20]),
+            cache_bytes_max: rng.pick(&[0, 4 << 10, 1 << 20]),
             entries_in_flight_max: rng.pick(&[1, 2, 16]),
             entry_commands_max: rng.pick(&[1, 4, 512]),
             queue_bytes_max: rng.pick(&[600, 64 << 20, 64 << 20]),

@@ -416,7 +416,7 @@ fn rest(node: &Node) -> TraceEvent {
     let mut queued = 0;
     let mut outboxes = 0;
     for partition in node.partitions().all_hosted() {
-        let figures = partition.diagnostics().figures();
+        let figures = partition.diagnostics().stats();
         queued += figures.queued;
         outboxes += figures.outboxes;
     }
@@ -429,7 +429,7 @@ fn rest(node: &Node) -> TraceEvent {
 
 fn is_at_rest(node: &Node) -> bool {
     let quiet = node.partitions().all_hosted().iter().all(|partition| {
-        let figures = partition.diagnostics().figures();
+        let figures = partition.diagnostics().stats();
         figures.queued == 0 && figures.outboxes == 0 && !idleness::has_work(partition)
     });
     quiet && node.partitions().worker_streams().out() == 0

@@ -68,7 +68,7 @@ impl Nodes {
             let rpc = RpcEndpoint::start(RpcSetup {
                 links,
                 class: Class::Admin,
-                answers: Arc::new(RequestHandler(here.clone())),
+                handler: Arc::new(RequestHandler(here.clone())),
                 events: Arc::new(IgnoredEvents),
             });
             let keeping = follow_members(rpc.clone(), me, members);

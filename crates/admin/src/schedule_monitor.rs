@@ -102,7 +102,7 @@ impl Monitor {
                 BTreeMap::from_iter(catalog.hubs.list().map(|it| (it.id, it.name.to_string())));
             let partitions = self.router.partitions();
             let mut led = partitions.all_hosted();
-            led.retain(|it| it.diagnostics().figures().leads);
+            led.retain(|it| it.diagnostics().stats().leads);
             let count = partitions.map().count();
             let was_split = std::mem::replace(&mut partition_count, count) != count;
             checked.retain(|id, _| !was_split && led.iter().any(|it| it.id() == *id));
@@ -158,7 +158,7 @@ impl Monitor {
                                 schedule,
                                 hub: name,
                                 now,
-                                patience: self.overdue_after,
+                                threshold: self.overdue_after,
                             };
                             self.check_one(partition, *hub, check, &mut checked).await?;
                         }

@@ -34,7 +34,7 @@ pub(super) fn here(node: NodeId, partitions: &Partitions, hub_id: u32) -> wire::
             work.changes += partition.diagnostics().changes(hub).unwrap_or(0);
             work.waiting.extend(backlog.into_iter().map(waiting));
         }
-        if let Some(stats) = partition.diagnostics().task_queue_figures(hub) {
+        if let Some(stats) = partition.diagnostics().task_queue_stats(hub) {
             task_queues::add_partition(&mut work, stats, &partitions.map());
         }
     }

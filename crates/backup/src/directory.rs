@@ -10,14 +10,14 @@ use longhaul_bucket::Location;
 
 /// Where a backup is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum BackupLocation {
     /// In a directory of this machine.
     Directory(PathBuf),
     /// In a bucket.
     Bucket(Location),
 }
 
-impl FromStr for Place {
+impl FromStr for BackupLocation {
     type Err = String;
 
     /// Rejects other URLs than those of buckets, which would be taken for a local directory such as `https:`.
@@ -67,7 +67,10 @@ mod tests {
     #[test]
     fn urls_are_not_taken_for_directories() {
         for url in ["s3://bucket/a", "gs://b", "az://b", "file:///b"] {
-            assert!(matches!(url.parse(), Ok(Place::Bucket(_))), "{url}");
+            assert!(
+                matches!(url.parse(), Ok(BackupLocation::Bucket(_))),
+                "{url}"
+            );
         }
         for url in [
             "s3:/bucket",
@@ -76,7 +79,7 @@ mod tests {
             "me@10.0.0.9:/srv",
             "",
         ] {
-            assert!(url.parse::<Place>().is_err(), "{url}");
+            assert!(url.parse::<BackupLocation>().is_err(), "{url}");
         }
         for path in [
             "nightly",
@@ -84,7 +87,7 @@ mod tests {
             "./s3://bucket",
             "2026-12-26T03:00/a",
         ] {
-            assert_eq!(path.parse(), Ok(Place::Directory(path.into())));
+            assert_eq!(path.parse(), Ok(BackupLocation::Directory(path.into())));
         }
     }
 }

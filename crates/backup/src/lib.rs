@@ -20,7 +20,7 @@ pub mod rows;
 pub mod series;
 mod status;
 
-pub use directory::Place;
+pub use directory::BackupLocation;
 pub use problems::{Problem, find_problems, problems};
 pub use series::chosen;
 pub use status::shown_status;

@@ -299,7 +299,7 @@ impl Meta {
                 rpc: RpcEndpoint::start(RpcSetup {
                     links: setup.links,
                     class: Class::Control,
-                    answers: Arc::new(Control(inner.clone())),
+                    handler: Arc::new(Control(inner.clone())),
                     events: Arc::new(Silent),
                 }),
                 controller: setup.controller,

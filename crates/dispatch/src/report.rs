@@ -30,5 +30,5 @@ pub use self::recorder::Recorder;
 pub use self::stuck::{Source, StuckWork};
 pub use self::stuck_on_disk::UnreadSource;
 pub use self::task_queues::{
-    TaskQueueStats, TenantStats, queue_figures, tenant_figures, unknown_queues,
+    TaskQueueStats, TenantStats, queue_stats, tenant_stats, unknown_queues,
 };

@@ -137,13 +137,13 @@ impl StreamLeases {
     }
 
     /// Removes a lease whose worker has sent a completion.
-    pub fn answered(&self, lease: LeaseId) {
+    pub fn note_response(&self, lease: LeaseId) {
         self.0.lock().remove(lease.number);
     }
 
     /// Removes the leases that a result without a token may belong to. Otherwise a later leader could take one over after an earlier
     /// leader has dropped the result. If another lease goes with them, a later leader at worst delivers its activity again.
-    pub fn answered_without_token(&self, key: &InstanceKey, task_id: i32) {
+    pub fn note_response_without_token(&self, key: &InstanceKey, task_id: i32) {
         let Some(part) = fingerprint::part_of_alias(task_id) else {
             return;
         };
@@ -231,14 +231,14 @@ mod tests {
             holder: LeaseHolder::Stream(number),
         }));
         let numbers = || BTreeSet::from_iter(leases.all().iter().map(|it| it.id.number));
-        leases.answered_without_token(&key("a"), 7);
+        leases.note_response_without_token(&key("a"), 7);
         assert_eq!(numbers().len(), 5, "a task id is no alias");
-        leases.answered_without_token(&key("a"), fingerprint::task_alias(&execution, 7));
+        leases.note_response_without_token(&key("a"), fingerprint::task_alias(&execution, 7));
         assert_eq!(numbers(), [2, 3, 5].into());
 
         leases.end([2]);
         leases.end_stream(3);
-        leases.answered(LeaseId::from_parts(5, 0));
+        leases.note_response(LeaseId::from_parts(5, 0));
         assert!(leases.is_empty() && leases.0.lock().by_alias.is_empty());
     }
 }

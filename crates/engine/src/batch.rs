@@ -257,9 +257,9 @@ pub fn complete(
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Set(response.state),
-        answers: responses,
+        responses,
         messages,
-        answer: 0,
+        response_id: 0,
         failures: Failures {
             failed,
             dropped: FailureCount::of(at, dropped),
@@ -286,9 +286,9 @@ pub fn give_up(context: &BatchContext, failure: &[u8], at: Timestamp) -> Complet
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Keep,
-        answers: responses.collect(),
+        responses: responses.collect(),
         messages: Vec::new(),
-        answer: 0,
+        response_id: 0,
         failures: Failures {
             failed: count(true),
             dropped: count(false),

@@ -32,11 +32,11 @@ pub enum Content {
     /// An event for an orchestrator's inbox: an encoded `HistoryEvent` with event id -1.
     Event(Bytes),
     /// An event from an entity, in two forms because it may be the result of a call.
-    Answer {
+    EntityResponse {
         /// The event as the client wrote it.
         event: Bytes,
         /// The same as an EntityOperationCompleted or EntityOperationFailed event.
-        answer: Bytes,
+        result: Bytes,
     },
     /// A child has ended: the event as the client wrote it, and the child's result.
     ChildEnded(Bytes, ChildEnd),
@@ -140,10 +140,10 @@ impl ClientMessage {
                 (target, MessageBody::Start(Box::new(creation)))
             }
             Content::Event(event)
-            | Content::Answer { event, .. }
+            | Content::EntityResponse { event, .. }
             | Content::ChildEnded(event, _) => {
                 let body = match execution {
-                    Some(execution) => MessageBody::Answer { execution, event },
+                    Some(execution) => MessageBody::OperationResult { execution, event },
                     None => MessageBody::Event(event),
                 };
                 (InstanceId::parse(&target).ok()?, body)

@@ -286,11 +286,11 @@ pub struct CompleteBatch {
     pub state: StateChange,
     /// For each operation that was run, in order: the encoded EntityOperationCompleted or EntityOperationFailed
     /// `HistoryEvent` for its caller. Empty for a signal, and if the result is among `messages`.
-    pub answers: Vec<Bytes>,
+    pub responses: Vec<Bytes>,
     /// Messages that the operations sent.
     pub messages: Vec<Message>,
-    /// Identifies the response: see [`crate::Entity::answered`].
-    pub answer: u64,
+    /// Identifies the response: see [`crate::Entity::last_response_id`].
+    pub response_id: u64,
     /// The failures in this batch.
     pub failures: crate::entity::Failures,
 }
@@ -391,8 +391,8 @@ pub struct Computed {
     pub history_bytes: u32,
     /// Dialect of the history that the client writes.
     pub dialect: Dialect,
-    /// Identifies the client's response: see [`crate::Instance::answered`].
-    pub answer: u64,
+    /// Identifies the client's response: see [`crate::Instance::last_response_id`].
+    pub response_id: u64,
     /// The generation that the facts belong to, if the client has continued as new within the turn.
     pub succession: Option<Succession>,
 }

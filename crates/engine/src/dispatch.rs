@@ -375,7 +375,7 @@ pub fn without_rewinds(history: Vec<Bytes>) -> Result<Vec<Bytes>, TableFault> {
     for run in history {
         for event in Frames::new(run) {
             let event = event.map_err(|damage| TableFault {
-                place: "history".to_owned(),
+                location: "history".to_owned(),
                 reason: damage.to_string(),
             })?;
             if read(&event) != Stored::Rewound {

@@ -80,7 +80,7 @@ pub struct Entity {
     pub batches: u64,
     /// Identifies the client's response that committed the last batch, to recognise its repetition; 0 if a worker ran
     /// that batch.
-    pub answered: u64,
+    pub last_response_id: u64,
     /// Last number given to a scheduled operation.
     pub last_seq: u64,
     /// The critical section that has locked the entity.
@@ -244,7 +244,7 @@ impl Entity {
             created_at: at,
             modified_at: None,
             batches: 0,
-            answered: 0,
+            last_response_id: 0,
             last_seq: 0,
             lock: None,
             owner_lane: Queue::default(),

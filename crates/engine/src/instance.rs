@@ -95,7 +95,7 @@ pub struct Instance {
     pub request_fingerprint: u64,
     /// Identifies the client's response that committed the last turn, to recognise its repetition; 0 if a worker decided
     /// that turn.
-    pub answered: u64,
+    pub last_response_id: u64,
     /// Dialect of the first turn, or of a later one that calls entities with external events.
     pub dialect: Dialect,
     /// Messages waiting to be handed to the orchestrator, in order.

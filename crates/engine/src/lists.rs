@@ -177,7 +177,7 @@ pub(crate) fn spill_awaited(tables: &mut dyn Tables, key: &InstanceKey) -> Resul
 /// Returns the fault for a row that is missing or has the content of another list.
 pub(crate) fn damaged(key: &InstanceKey, list: List, number: u64) -> TableFault {
     TableFault {
-        place: format!("{list:?} {key:?} {number}"),
+        location: format!("{list:?} {key:?} {number}"),
         reason: "the row is missing, or of another kind".to_owned(),
     }
 }

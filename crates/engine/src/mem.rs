@@ -147,7 +147,7 @@ impl Tables for MemTables {
             .get(&(key.clone(), execution.clone(), number))
             .cloned()
             .ok_or_else(|| TableFault {
-                place: format!("history {key:?} {execution} {number}"),
+                location: format!("history {key:?} {execution} {number}"),
                 reason: "the row is missing".to_owned(),
             })
     }

@@ -69,7 +69,7 @@ pub enum MessageBody {
         owner: Caller,
     },
     /// The result of an operation: an encoded EntityOperationCompleted or EntityOperationFailed `HistoryEvent`.
-    Answer {
+    OperationResult {
         /// The execution that called.
         execution: ExecutionId,
         /// The event.

@@ -362,7 +362,7 @@ mod tests {
             late_events: Default::default(),
             handover: None,
             lineage: None,
-            answered: 0,
+            last_response_id: 0,
             dialect: Dialect::default(),
         }
     }

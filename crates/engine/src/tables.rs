@@ -19,10 +19,10 @@ use crate::upload::UploadMark;
 
 /// The storage under a partition is broken; the replica must stop.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("partition storage is broken at {place}: {reason}")]
+#[error("partition storage is broken at {location}: {reason}")]
 pub struct TableFault {
     /// The row or operation.
-    pub place: String,
+    pub location: String,
     /// Description of the problem.
     pub reason: String,
 }

@@ -129,7 +129,7 @@ finding_kinds! {
     // Task queues
     LimiterNotReady: "limiter-not-ready", Never;
     LimitsIncomplete: "limits-incomplete", Never;
-    PlacesDeadlocked: "places-deadlocked", Never;
+    SlotsDeadlocked: "places-deadlocked", Never;
     ActivitiesOrphaned: "activities-orphaned", Never;
     PausedForLong: "paused-for-long", Never;
     UnknownTaskQueue: "unknown-task-queue", Never;

@@ -75,7 +75,7 @@ pub struct LaneKey<C> {
 
 /// The position of a new item among those of its tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum QueuePosition {
     /// Before all others.
     First,
     /// Instances take turns.
@@ -199,7 +199,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     }
 
     /// Adds an item.
-    pub fn hold(&mut self, key: LaneKey<C>, tenant: Tenant, position: Place, item: T) {
+    pub fn hold(&mut self, key: LaneKey<C>, tenant: Tenant, position: QueuePosition, item: T) {
         let number = self
             .numbers
             .get(&key)
@@ -210,9 +210,9 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
             .get_mut(&number)
             .expect("a numbered lane is there");
         let rank = match position {
-            Place::Since(micros) => micros,
-            Place::First => lane.first_rank(&tenant) - 1,
-            Place::InTurn => {
+            QueuePosition::Since(micros) => micros,
+            QueuePosition::First => lane.first_rank(&tenant) - 1,
+            QueuePosition::InTurn => {
                 let latest = self.index.range(of_flow(item.flow())).rev();
                 let last = latest
                     .take(LOOK_BACK_MAX)
@@ -445,7 +445,7 @@ impl<C: Clone + Eq + Hash, T: Waiter> Gate<C, T> {
     }
 
     /// Sets the account in which an instance holds a slot, and counts it there. Returns the previous account.
-    pub fn set_place(&mut self, id: &InstanceId, account: Option<&Account>) -> Option<Account> {
+    pub fn set_slot(&mut self, id: &InstanceId, account: Option<&Account>) -> Option<Account> {
         self.ledger.set_slot(id, account)
     }
 

@@ -26,7 +26,9 @@ mod selection;
 mod values;
 
 pub use definition::{Definition, Invalid, Limits, Pause, TenantSettings};
-pub use gate::{Gate, Hold, Holders, LaneKey, LaneView, PERMIT_LIFETIME, Permitted, Place, Waiter};
+pub use gate::{
+    Gate, Hold, Holders, LaneKey, LaneView, PERMIT_LIFETIME, Permitted, QueuePosition, Waiter,
+};
 pub use hub_queues::{Change, HubQueues, QUEUES_MAX, QUEUES_PER_HUB_MAX, Queue};
 pub use limiter::{Limit, Limiter, SILENCE_MAX, Status};
 pub use protocol::{

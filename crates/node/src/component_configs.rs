@@ -141,7 +141,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
             config.backup.keep.saturating_mul(3) / 2
         }),
         turn_lease_max: config.work_items.orchestration_lease_max,
-        turn_patience: config.work_items.orchestration_patience,
+        slow_turn_after: config.work_items.orchestration_patience,
         // Raised when the catalog says that all nodes support a later one.
         level: FeatureLevel::BASELINE,
         activity_lease_max: config.work_items.activity_lease_max,
@@ -153,7 +153,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         start_trace_percent: config.telemetry.start_trace_percent,
         park_after: config.work_items.park_after,
         park_retry: config.work_items.park_retry,
-        patience: longhaul_dispatch::Thresholds {
+        thresholds: longhaul_dispatch::Thresholds {
             waiting: config.attention.waiting_after,
             hanging: config.attention.hanging_after,
             attempts: config.attention.attempts,

@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn a_full_disk_is_recognised_in_errors_of_every_part() {
         let state = TableFault {
-            place: "database".to_owned(),
+            location: "database".to_owned(),
             reason: "IO error: No space left on device: While open".to_owned(),
         };
         for error in [full(), anyhow::Error::from(state)] {

@@ -39,7 +39,7 @@ struct Replica {
 impl Replica {
     fn of(partition: &Partition) -> Self {
         Self {
-            stats: partition.diagnostics().figures(),
+            stats: partition.diagnostics().stats(),
             progress: partition.group().progress(),
             file_bytes: partition.file_bytes(),
             is_splitting: partition.is_splitting(),
@@ -61,10 +61,10 @@ const OF_PARTITIONS: [PartitionGauge; 10] = [
         replica.progress.applied.unwrap_or_default()
     }),
     ("longhaul_partition_resident_instances", |replica| {
-        replica.stats.resident_instances
+        replica.stats.cached_records
     }),
     ("longhaul_partition_resident_bytes", |replica| {
-        replica.stats.resident_bytes
+        replica.stats.cached_bytes
     }),
     ("longhaul_partition_pending_work_items", |replica| {
         replica.stats.queued

@@ -137,13 +137,13 @@ impl Replicas {
     ) -> anyhow::Result<()> {
         self.absent.lock().remove(&partition);
         let (store, first_map) = (self.files.store.clone(), map.with_only(partition.0 + 1));
-        let resident_bytes_max = self.share_of_memory(catalog).instances;
+        let cache_bytes_max = self.share_of_memory(catalog).instances;
         let tables = self.files.blocking.run(move || {
             let rows = store.partition(partition)?;
             PartitionTables::open(
                 rows,
                 PartitionState::new(partition, first_map),
-                resident_bytes_max,
+                cache_bytes_max,
             )
         });
         let tables = tables.await??;

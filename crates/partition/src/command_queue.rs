@@ -197,7 +197,7 @@ fn weight(command: &Command) -> usize {
                 StateChange::Set(Some(state)) => state.len(),
                 StateChange::Set(None) | StateChange::Keep => 0,
             };
-            let responses: usize = batch.answers.iter().map(Bytes::len).sum();
+            let responses: usize = batch.responses.iter().map(Bytes::len).sum();
             state + responses + batch.messages.iter().map(message_weight).sum::<usize>()
         }
         Command::Purge { targets } => targets.len() * REST,
@@ -236,7 +236,7 @@ fn message_weight(message: &Message) -> usize {
         MessageBody::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
         MessageBody::Rewind(child) => creation_weight(&child.creation),
         MessageBody::Operation { operation, .. } => operation.event.len(),
-        MessageBody::Answer { event, .. } => event.len(),
+        MessageBody::OperationResult { event, .. } => event.len(),
         MessageBody::CheckCall(call) | MessageBody::CallChecked { call, .. } => {
             call.operation.event.len()
         }

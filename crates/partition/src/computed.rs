@@ -28,7 +28,7 @@ use crate::partition::{ActivityResult, Partition};
 
 /// Identifies a client's completion under a lease.
 #[derive(Clone, Debug)]
-pub struct Answering {
+pub struct CompletionRef {
     /// The lease.
     pub lease: LeaseId,
     /// The instance or entity of the leased item.
@@ -74,7 +74,7 @@ enum Begun<C> {
     Over(ComputedOutcome),
 }
 
-impl Answering {
+impl CompletionRef {
     fn begin(&self, dispatcher: &mut Dispatcher) -> Asked {
         dispatcher.begin_completion(self.lease, self.count, self.keep)
     }
@@ -94,7 +94,7 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn complete_computed_turn(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         turn: ComputedTurn,
     ) -> Result<ComputedOutcome, ProposeError> {
         let randomness = self.shared.node.randomness.clone();
@@ -102,7 +102,7 @@ impl Partition {
         let input_bytes_max = completion.input_bytes_max;
         let compute = |context: &TurnContext, now: Now| {
             let turn = ComputedTurn {
-                answer: number,
+                response_id: number,
                 ..turn
             };
             let turn = from_computed(context, turn, now, &mut || fresh_execution(&*randomness))?;
@@ -127,7 +127,7 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn fail_turn(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         reason: &str,
     ) -> Result<ComputedOutcome, ProposeError> {
         let compute = |context: &TurnContext, now: Now| Ok(reject(context, reason, now.at));
@@ -136,7 +136,7 @@ impl Partition {
 
     async fn complete_computed(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         compute: impl FnOnce(&TurnContext, Now) -> Result<CompleteTurn, NoBeginning>,
     ) -> Result<ComputedOutcome, ProposeError> {
         let begun = self.begin(completion, |it, id| it.begin_turn(id)).await?;
@@ -165,7 +165,7 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn complete_computed_batch(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         batch: ComputedBatch,
     ) -> Result<ComputedOutcome, ProposeError> {
         let begun = self.begin(completion, Dispatcher::begin_batch).await?;
@@ -181,7 +181,7 @@ impl Partition {
         let at = self.shared.now().real();
         let randomness = self.shared.node.randomness.clone();
         let batch = ComputedBatch {
-            answer: completion.number(),
+            response_id: completion.number(),
             ..batch
         };
         let adopted =
@@ -201,10 +201,10 @@ impl Partition {
     /// [`ProposeError`]: the client may send the same completion again.
     pub async fn fail_batch(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         failure: Bytes,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let completion = &Answering {
+        let completion = &CompletionRef {
             keep: false,
             ..completion.clone()
         };
@@ -215,7 +215,7 @@ impl Partition {
         };
         let batch = match self.reject((&context, completion.lease), &failure)? {
             Rejected::Fails(batch) => CompleteBatch {
-                answer: completion.number(),
+                response_id: completion.number(),
                 ..*batch
             },
             Rejected::IsHeld => return Ok(ComputedOutcome::Committed { call }),
@@ -323,7 +323,7 @@ impl Partition {
     /// Commits the command of a completion. `call` is the number of the call that sent the completion.
     async fn commit_computed(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         call: u64,
         command: Command,
         guard: CompletionGuard,
@@ -349,7 +349,7 @@ impl Partition {
     /// Begins a completion, unless it is a repetition of the last one or its lease has ended.
     async fn begin<C>(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
         begin: impl FnOnce(&mut Dispatcher, LeaseId) -> Option<C>,
     ) -> Result<Begun<C>, ProposeError> {
         let asked = self
@@ -375,16 +375,18 @@ impl Partition {
     /// whose lease has ended since.
     async fn find_committed(
         &self,
-        completion: &Answering,
+        completion: &CompletionRef,
     ) -> Result<ComputedOutcome, ProposeError> {
         self.confirm().await?;
         let number = completion.number();
         let last_number = self.shared.with_leader(|_, tables, _| {
             let key = &completion.key;
             Ok(if key.id.is_entity() {
-                tables.entity(key)?.map(|entity| entity.answered)
+                tables.entity(key)?.map(|entity| entity.last_response_id)
             } else {
-                tables.instance(key)?.map(|instance| instance.answered)
+                tables
+                    .instance(key)?
+                    .map(|instance| instance.last_response_id)
             })
         });
         Ok(match last_number.flatten() {

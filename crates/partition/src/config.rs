@@ -52,7 +52,7 @@ pub struct Config {
     pub turn_lease_max: Duration,
     /// How long a turn may be leased before other streams may take it, too; zero for never. It doubles each time that
     /// another stream does.
-    pub turn_patience: Duration,
+    pub slow_turn_after: Duration,
     /// How long an activity may be leased before it is offered again; zero for no limit.
     pub activity_lease_max: Duration,
     /// The same for a batch of an entity's operations.
@@ -81,7 +81,7 @@ pub struct Config {
     /// How long a parked work item waits before it is offered again.
     pub park_retry: Duration,
     /// From when on an instance needs attention.
-    pub patience: Thresholds,
+    pub thresholds: Thresholds,
     /// Whether task hubs have clocks of their own: see [`crate::TimeSkipping`]. Only for a single node with temporary data.
     pub skips_time: bool,
     /// The level to which partitions are raised, until [`crate::Partitions::allow_level`] allows a later one. A level below
@@ -133,7 +133,7 @@ impl Default for Config {
             search_thread: BlockingThread::Pool,
             durable_checkpoint_bytes: 8 << 20,
             turn_lease_max: Duration::from_secs(600),
-            turn_patience: Duration::from_secs(10),
+            slow_turn_after: Duration::from_secs(10),
             activity_lease_max: Duration::ZERO,
             entity_lease_max: Duration::ZERO,
             batch_failures_max: 3,
@@ -146,7 +146,7 @@ impl Default for Config {
             losses_before_delay,
             park_after,
             park_retry,
-            patience: Thresholds::default(),
+            thresholds: Thresholds::default(),
             skips_time: false,
             level: FeatureLevel::CURRENT,
         }

@@ -37,7 +37,7 @@ fn check_leases(shared: &Shared) {
         dispatcher.release_idle();
         dispatcher.sweep();
         let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
-        dispatcher.check_leases(config.turn_patience);
+        dispatcher.check_leases(config.slow_turn_after);
         dispatcher.take_back_reconnecting();
         HeldItems(dispatcher).tick();
         overdue

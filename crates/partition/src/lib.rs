@@ -71,7 +71,7 @@ mod wakers;
 pub use backup::BackupState;
 pub use blobs::NeededBlobs;
 pub use clock::{Clock, Randomness, SystemClock, SystemRandomness};
-pub use computed::{Answering, ComputedOutcome, Next};
+pub use computed::{CompletionRef, ComputedOutcome, Next};
 pub use config::Config;
 pub use deletion::purge_targets;
 pub use diagnostics::{

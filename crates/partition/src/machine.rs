@@ -123,7 +123,7 @@ impl Machine for PartitionMachine {
         longhaul_storage::records::has_large_commands
     }
 
-    fn relief(&mut self) -> Option<ForcedCheckpoint> {
+    fn forced_checkpoint(&mut self) -> Option<ForcedCheckpoint> {
         let max = self.checkpoints.unwritten_bytes_max();
         if self.unwritten <= max {
             return None;

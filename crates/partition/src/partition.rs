@@ -389,7 +389,7 @@ impl Partition {
             let Some(id) = find(dispatcher) else {
                 return Ok(None);
             };
-            dispatcher.take_over_answered(tables, key, id)?;
+            dispatcher.take_over_completed(tables, key, id)?;
             Ok(dispatcher.begin_activity(id).map(|activity| (id, activity)))
         })??;
         Some(ActivityLease {
@@ -594,7 +594,7 @@ impl Partition {
 
     /// Sets how many bytes of instances stay in memory after a checkpoint, and how many bytes of changes may be unwritten.
     pub fn limit_memory(&self, cache_bytes_max: usize, unwritten_bytes_max: u64) {
-        self.shared.tables().limit_residents(cache_bytes_max);
+        self.shared.tables().limit_cache(cache_bytes_max);
         self.handles
             .checkpoints
             .limit_unwritten(unwritten_bytes_max);

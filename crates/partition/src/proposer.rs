@@ -179,7 +179,7 @@ impl Proposer {
     /// small command changes the whole record of a large instance. So an entry has fewer commands if instances are large.
     fn commands_max(&self, tables: &PartitionTables) -> usize {
         let (tables, config) = (tables.statistics(), &self.shared.node.config);
-        let instance_bytes = tables.resident_bytes / tables.resident_instances.max(1);
+        let instance_bytes = tables.cached_bytes / tables.cached_records.max(1);
         let unwritten_max = self.checkpoints.unwritten_bytes_max();
         let unwritten_max = usize::try_from(unwritten_max).unwrap_or(usize::MAX);
         (unwritten_max / instance_bytes.max(1)).clamp(1, config.entry_commands_max)

@@ -99,7 +99,7 @@ pub enum PushError {
 
 pub(crate) fn fault(id: PartitionId, reason: impl ToString) -> TableFault {
     TableFault {
-        place: format!("partition {id}"),
+        location: format!("partition {id}"),
         reason: reason.to_string(),
     }
 }

@@ -27,7 +27,7 @@ pub trait Machine: Send + 'static {
 
     /// Returns a future if too much of the applied state is in memory only. Called before each entry is applied. The
     /// entry waits until the future has written that state to storage.
-    fn relief(&mut self) -> Option<ForcedCheckpoint> {
+    fn forced_checkpoint(&mut self) -> Option<ForcedCheckpoint> {
         None
     }
 

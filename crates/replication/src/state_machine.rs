@@ -178,7 +178,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             self.compare(&entry).await?;
-            if let Some(checkpoint) = self.machine.get_mut().relief() {
+            if let Some(checkpoint) = self.machine.get_mut().forced_checkpoint() {
                 checkpoint
                     .await
                     .map_err(|fault| self.faults.report_machine(fault))?;

@@ -98,7 +98,7 @@ impl Lookup for Hub<'_> {
 fn awaits(inspection: Inspection) -> Option<Awaits> {
     if let Some(ItemStatus { hold, .. }) = inspection.work {
         let hold = hold.filter(|it| it.need == Need::Start)?;
-        return Some(Awaits::Place(hold.account));
+        return Some(Awaits::Slot(hold.account));
     }
     let mut children = Vec::new();
     for awaited in inspection.awaited {

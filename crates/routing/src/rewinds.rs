@@ -107,7 +107,7 @@ pub struct Descendant {
     /// The child.
     pub child: PlannedChild,
     /// The effect of the rewind on it.
-    pub fate: ChildOutcome,
+    pub outcome: ChildOutcome,
     /// Whether its ID belongs to an instance that a client or a parent with another ID has started.
     pub is_id_taken: bool,
 }
@@ -335,13 +335,13 @@ impl Router {
             let found = self.look_up(&view, children).await?;
             reopen |= found.iter().any(|it| {
                 matches!(
-                    it.fate,
+                    it.outcome,
                     ChildOutcome::GivesFailure | ChildOutcome::StartsAgain(Restart::Terminated)
                 )
             });
             let failed = found
                 .into_iter()
-                .filter(|it| it.fate == ChildOutcome::Rewound);
+                .filter(|it| it.outcome == ChildOutcome::Rewound);
             next.extend(failed.map(|it| (InstanceKey::new(key.hub, it.child.instance), false)));
             if is_root || !matches!(advice, Advice::Rewind | Advice::FixCode) {
                 advised.push((key.id, advice));
@@ -390,7 +390,7 @@ impl Router {
             let is_reached = |it: &PlannedChild| {
                 it.instance == child.key.id
                     && it.condition == Condition::Always
-                    && it.fate(failed, Some(&child)) == ChildOutcome::Rewound
+                    && it.outcome(failed, Some(&child)) == ChildOutcome::Rewound
             };
             let children = self
                 .planned_children(&parent, &RewindOptions::default())
@@ -500,11 +500,11 @@ impl Router {
             all.unchecked += children.len().saturating_sub(room);
             children.truncate(room);
             let found = self.look_up(&parent, children).await?;
-            let runs_again = |it: &&Descendant| match it.fate {
+            let runs_again = |it: &&Descendant| match it.outcome {
                 ChildOutcome::StartsAgain(why) => {
                     matches!(why, Restart::CalledAgain | Restart::Terminated)
                 }
-                fate => matches!(fate, ChildOutcome::Rewound | ChildOutcome::Reopened),
+                outcome => matches!(outcome, ChildOutcome::Rewound | ChildOutcome::Reopened),
             };
             let again = found.iter().filter(runs_again);
             rewound.extend(again.map(|it| (parent.clone(), it.clone())));
@@ -516,11 +516,11 @@ impl Router {
                         Vec::from_iter(group.map(|(parent, it)| self.with_subject(parent, it)));
                     read.extend(try_join_all(reads).await?);
                 }
-                let Some((Descendant { child, fate, .. }, subject)) = read.pop_front() else {
+                let Some((Descendant { child, outcome, .. }, subject)) = read.pop_front() else {
                     break;
                 };
                 if let Some((view, subject)) = subject {
-                    let plan = match fate {
+                    let plan = match outcome {
                         ChildOutcome::StartsAgain(_) => rewind::plan_restart(&subject.events),
                         _ => {
                             all.add_events(&subject);
@@ -528,11 +528,11 @@ impl Router {
                                 .unwrap_or_default()
                         }
                     };
-                    if fate == ChildOutcome::Rewound && all.compensated.is_none() {
+                    if outcome == ChildOutcome::Rewound && all.compensated.is_none() {
                         let ignored = Compensation::ignored_by(&subject, &plan);
                         all.compensated = ignored.map(|it| (child.instance.clone(), it));
                     }
-                    if fate == ChildOutcome::StartsAgain(Restart::Terminated)
+                    if outcome == ChildOutcome::StartsAgain(Restart::Terminated)
                         && may_have_worked(&view, &plan)
                     {
                         all.terminated.get_or_insert_with(|| child.instance.clone());
@@ -582,7 +582,7 @@ impl Router {
         let view = self.client(&key).view(&key).await?;
         Ok(Descendant {
             parent: parent.key.id.clone(),
-            fate: child.fate(parent, view.as_ref()),
+            outcome: child.outcome(parent, view.as_ref()),
             is_id_taken: view.is_some_and(|it| it.parent.as_ref() != Some(&parent.key.id)),
             child,
         })

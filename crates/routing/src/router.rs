@@ -331,7 +331,7 @@ impl Cluster {
         let rpc = RpcEndpoint::start(RpcSetup {
             links,
             class: Class::Forward,
-            answers: Arc::new(handler),
+            handler: Arc::new(handler),
             events: claims.events(),
         });
         claims.serve(&rpc);

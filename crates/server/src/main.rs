@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches};
-use longhaul_backup::Place;
+use longhaul_backup::BackupLocation;
 use longhaul_cli::{kubernetes, manage, operate, probe};
 use longhaul_server::args::{
     Cli, ClusterCommand, Command, ConfigCommand, KubernetesCommand, VERSION,
@@ -113,7 +113,7 @@ fn execute(command: Command) -> anyhow::Result<ExitCode> {
         Command::Partition(command) => return operate::run(operate::Command::Partition(command)),
         Command::Backup(command) => {
             if let operate::BackupCommand::Verify(args) = &command
-                && let Place::Bucket(url) = &args.location
+                && let BackupLocation::Bucket(url) = &args.location
             {
                 return restore_command::verify(url, args);
             }

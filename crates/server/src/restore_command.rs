@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use longhaul_auth::RevokeKind;
 use longhaul_backup::in_bucket::{Millis, Source, choose, find_all, successor};
-use longhaul_backup::{self as backup, Place};
+use longhaul_backup::{self as backup, BackupLocation};
 use longhaul_bucket::{Bucket, Location};
 use longhaul_cli::operate::{self, BackupChoice, VerifyArgs};
 use longhaul_cluster::catalog::Command;
@@ -55,7 +55,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
             return Ok(format!("nothing is restored: {reason}\n"));
         }
         match &args.backup {
-            Place::Directory(dir) => {
+            BackupLocation::Directory(dir) => {
                 args.choice.check_for_directory()?;
                 let mut backup = Backup::verified(&backup::chosen(dir))?;
                 adapt(args, &mut backup.contents, &loaded, machine)?;
@@ -73,7 +73,7 @@ pub fn run(args: &RestoreArgs) -> anyhow::Result<ExitCode> {
                 let origin = (&*backup.manifest.cluster.id, &*backup.manifest.taken_at);
                 Ok(summary(args, origin, &backup.contents, (keys, ""), config))
             }
-            Place::Bucket(url) => from_bucket(url, args, &loaded, machine).await,
+            BackupLocation::Bucket(url) => from_bucket(url, args, &loaded, machine).await,
         }
     })?;
     std::io::stdout().write_all(said.as_bytes())?;

@@ -16,7 +16,7 @@ pub fn is_full(fault: &TableFault) -> bool {
 /// Creates the error of a broken store. `location` names the file, the column family or the row.
 pub(crate) fn fault(location: impl Display, reason: impl Display) -> TableFault {
     TableFault {
-        place: location.to_string(),
+        location: location.to_string(),
         reason: reason.to_string(),
     }
 }

@@ -112,10 +112,10 @@ pub struct PartitionTables {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Statistics {
     /// Instances and entities in memory.
-    pub resident_instances: usize,
+    pub cached_records: usize,
     /// Estimated size of these records, in bytes. A record that has changed since it was last written counts with its
     /// size at that time.
-    pub resident_bytes: usize,
+    pub cached_bytes: usize,
     /// Instances and entities that changed since the last checkpoint was frozen.
     pub dirty_instances: usize,
 }
@@ -203,7 +203,7 @@ impl PartitionTables {
     }
 
     /// Changes the `cache_bytes_max` of [`PartitionTables::open`].
-    pub fn limit_residents(&mut self, bytes_max: usize) {
+    pub fn limit_cache(&mut self, bytes_max: usize) {
         self.record_cache.set_bytes_max(bytes_max);
     }
 

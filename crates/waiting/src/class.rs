@@ -19,7 +19,7 @@ pub enum ClassKind {
     Work(WorkKind),
     /// An instance that has not ended.
     Open,
-    /// An instance whose record [may show](crate::shows_signs) that it needs attention.
+    /// An instance whose record [may show](crate::shows_symptoms) that it needs attention.
     Marked,
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use longhaul_engine::dispatch::turn_ready;
 use longhaul_engine::entity::is_built_in;
-use longhaul_engine::history::progress::shows_setback;
+use longhaul_engine::history::progress::may_need_attention;
 use longhaul_engine::history::read::{activity_tags, parent_name, time_of};
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::ListRow;
@@ -22,7 +22,7 @@ use crate::position::{Group, Position};
 /// The activities of an instance with more than this many are a group of their own, so that they do not delay other instances.
 const FAN_OUT_MIN: usize = 16;
 
-/// Number of turns at which [`shows_signs`] glances. A retry takes two.
+/// Number of turns at which [`shows_symptoms`] glances. A retry takes two.
 const RECENT_TURNS: usize = 4;
 
 /// The record of an instance or an entity.
@@ -189,7 +189,7 @@ fn of_instance<'a>(
     if !instance.status.is_terminal() {
         let open = of_orchestration(key, instance, ClassKind::Open, instance.created_at);
         entries.push(Entry::Class(open));
-        if shows_signs(instance) {
+        if shows_symptoms(instance) {
             let mark = ClassEntry::new(key, ClassKind::Marked, "".into(), instance.created_at);
             entries.push(Entry::Class(mark));
         }
@@ -343,9 +343,9 @@ pub fn is_suspended(instance: &Instance) -> bool {
 
 /// Returns whether an instance is suspended, or its last turns may show a failure. Reads no sealed history.
 #[must_use]
-pub fn shows_signs(instance: &Instance) -> bool {
+pub fn shows_symptoms(instance: &Instance) -> bool {
     let tail = &instance.history.tail;
     let recent = &tail[tail.len().saturating_sub(RECENT_TURNS)..];
     let is_just_sealed = instance.history.sealed > 0 && recent.len() < RECENT_TURNS;
-    is_suspended(instance) || is_just_sealed || shows_setback(recent)
+    is_suspended(instance) || is_just_sealed || may_need_attention(recent)
 }

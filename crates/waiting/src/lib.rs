@@ -19,7 +19,9 @@ mod windows;
 
 pub use alarm::{Alarm, AlarmKind};
 pub use class::{ClassId, ClassKind, Definitions, RowClass, Stage, work};
-pub use entries::{ClassEntry, Entry, Owner, batch_since, is_suspended, shows_signs, turn_since};
+pub use entries::{
+    ClassEntry, Entry, Owner, batch_since, is_suspended, shows_symptoms, turn_since,
+};
 pub use index::{AlarmChange, ClassChange, Index, IndexState, Report};
 pub use position::{Group, ItemId, Position};
 pub use windows::{CLASS_BYTES, Presence, Queues, Room, Unread, Windows};

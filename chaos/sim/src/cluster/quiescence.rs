@@ -98,7 +98,7 @@ impl Simulation {
         let replicas = self
             .processes()
             .filter_map(|(number, process)| Some((number, process.partitions().hosted(id)?)));
-        let mut leaders = replicas.filter(|(_, partition)| partition.diagnostics().figures().leads);
+        let mut leaders = replicas.filter(|(_, partition)| partition.diagnostics().stats().leads);
         leaders.next()
     }
 
@@ -132,7 +132,7 @@ impl Simulation {
         for (_, process) in self.processes() {
             out += process.partitions().worker_streams().out();
             for partition in process.partitions().all_hosted() {
-                let figures = partition.diagnostics().figures();
+                let figures = partition.diagnostics().stats();
                 queued += figures.queued;
                 outboxes += figures.outboxes;
             }

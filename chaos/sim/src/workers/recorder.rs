@@ -103,7 +103,7 @@ impl Recorder {
             .partitions
             .all_hosted()
             .into_iter()
-            .rfind(|it| it.range().covers(key.hashed()) && it.diagnostics().figures().leads);
+            .rfind(|it| it.range().covers(key.hashed()) && it.diagnostics().stats().leads);
         let id = owner.map_or_else(|| self.partitions.map().at(key.hashed()), |it| it.id());
         if let Some(partition) = self.partitions.hosted(id) {
             let leadership = *partition.leadership().borrow();

@@ -109,7 +109,7 @@ fn record_hub(name: String, stats: &HubStats) {
     }
     for (kind, work) in WorkKind::ALL.into_iter().zip(&stats.work) {
         let labels = [("hub", name.clone()), ("kind", kind.name().to_owned())];
-        count(COMPLETED, &labels, work.answered.count());
+        count(COMPLETED, &labels, work.turnaround.count());
         count(STALE, &labels, work.stale);
         for (reason, returned) in [("abandoned", work.abandoned), ("lost", work.lost)] {
             let [hub, kind] = labels.clone();
@@ -120,7 +120,7 @@ fn record_hub(name: String, stats: &HubStats) {
             );
         }
         observe(DISPATCH, &labels, &work.dispatched);
-        observe(TURNAROUND, &labels, &work.answered);
+        observe(TURNAROUND, &labels, &work.turnaround);
     }
     observe(LATENESS, &[("hub", name)], &stats.timers);
 }

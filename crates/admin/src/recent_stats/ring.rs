@@ -207,7 +207,7 @@ impl StepStats {
         self.terminated += stats.ended.terminated;
         for work in &stats.work {
             put_over(&mut self.dispatched, &work.dispatched);
-            put_over(&mut self.turnaround, &work.answered);
+            put_over(&mut self.turnaround, &work.turnaround);
         }
         self.queued += stats.queued;
         self.parked += stats.parked;
@@ -297,7 +297,7 @@ mod tests {
             queued: created,
             ..HubStats::default()
         };
-        of_hub.work[0].answered.record(Duration::from_millis(1));
+        of_hub.work[0].turnaround.record(Duration::from_millis(1));
         let mut stats = DispatchStats::default();
         stats.hubs.insert(HubId(hub), of_hub);
         stats

@@ -97,7 +97,7 @@ fn deadlocked(hub: &Hub, queue: &wire::QueueWork) -> Option<wire::Finding> {
     );
     Some(finding(
         Severity::Warning,
-        FindingKind::PlacesDeadlocked,
+        FindingKind::SlotsDeadlocked,
         what,
         advice,
     ))

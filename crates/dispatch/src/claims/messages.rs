@@ -140,7 +140,7 @@ pub struct Freed {
     /// Numbers of the leases that have ended.
     pub ended: Vec<u64>,
     /// Number of the slots for activities whose worker has not responded, so that it may still run them.
-    pub unanswered: u32,
+    pub without_response: u32,
 }
 
 /// Items of one kind that were leased to a stream on its credit.

@@ -445,8 +445,10 @@ impl Registry {
         for (id, freed) in streams {
             let reservation = node.reservations.get_mut(id);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(id)) {
-                let (slots, without_response) =
-                    (reservation.freed(freed.slots), [0, freed.unanswered, 0]);
+                let (slots, without_response) = (
+                    reservation.freed(freed.slots),
+                    [0, freed.without_response, 0],
+                );
                 for kind in WorkKind::ALL {
                     let index = kind as usize;
                     let returned = reservation.returned[index].min(slots[index]);

@@ -95,7 +95,7 @@ impl Dispatcher {
 
     /// Takes over the lease of a completion that has arrived, if an earlier leader gave it and the item has not been
     /// leased again since.
-    pub fn take_over_answered(
+    pub fn take_over_completed(
         &mut self,
         tables: &mut dyn Tables,
         key: &InstanceKey,

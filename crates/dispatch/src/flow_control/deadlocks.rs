@@ -48,7 +48,7 @@ pub struct Scope {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Awaits {
     /// It waits for a slot in this account.
-    Place(Account),
+    Slot(Account),
     /// It waits for these sub-orchestrations, and has no work item.
     Children(Vec<InstanceId>),
     /// Any other reason, or an unknown one.
@@ -166,7 +166,7 @@ impl Graph {
             let results = join_all(reads).await;
             for (id, awaits) in ids.into_iter().zip(results) {
                 match awaits {
-                    Awaits::Place(account) => {
+                    Awaits::Slot(account) => {
                         self.follow_holders(lookup, queues, &account).await?;
                         self.waiting.insert(id, account);
                     }

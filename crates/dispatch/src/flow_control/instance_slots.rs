@@ -155,7 +155,7 @@ impl LimitedHub {
             }
             Some(Holding::Begun) | None => self.instance_slots.starting.remove(id),
         };
-        let before = self.gate.set_place(id, account.as_ref());
+        let before = self.gate.set_slot(id, account.as_ref());
         if let Some(totals) = before.and_then(|it| self.totals.get_mut(&it.queue)) {
             totals.instances = totals.instances.saturating_sub(1);
         }

@@ -6,7 +6,9 @@ use longhaul_engine::history::read::activity_tags;
 use longhaul_engine::instance::Activity;
 use longhaul_engine::lists::map;
 use longhaul_engine::{Instance, Status, TableFault, Tables};
-use longhaul_limiter::{Hold, LaneKey, Need, Place, Priority, QUEUE_TAG, Selection, Tags, Work};
+use longhaul_limiter::{
+    Hold, LaneKey, Need, Priority, QUEUE_TAG, QueuePosition, Selection, Tags, Work,
+};
 use longhaul_types::{HubId, Timestamp};
 
 use super::instance_slots::counts;
@@ -254,12 +256,12 @@ impl FlowControl {
             return Ok(Some(entry));
         };
         let position = match (need, entry.end) {
-            (Need::Start, _) if is_given_back => Place::Since(micros(entry.since)),
-            (Need::Start, _) => Place::Since(micros(created_at.unwrap_or(entry.since))),
-            (_, End::Front) => Place::First,
+            (Need::Start, _) if is_given_back => QueuePosition::Since(micros(entry.since)),
+            (Need::Start, _) => QueuePosition::Since(micros(created_at.unwrap_or(entry.since))),
+            (_, End::Front) => QueuePosition::First,
             // Turns from disk go before newer ones.
-            (Need::Turn, End::Back) => Place::Since(micros(entry.since)),
-            (Need::Run, End::Back) => Place::InTurn,
+            (Need::Turn, End::Back) => QueuePosition::Since(micros(entry.since)),
+            (Need::Run, End::Back) => QueuePosition::InTurn,
         };
         let (class, mut queued) = entry.into_queued();
         if let Item::Batch(key) = &queued.item {

@@ -7,7 +7,7 @@ use longhaul_limiter::{HubQueues, Need, QueueName};
 use longhaul_types::{HubId, InstanceId, Timestamp};
 
 use super::on_disk::unread_work;
-use super::queue_figures;
+use super::queue_stats;
 use crate::lease::Lease;
 use crate::{Class, DispatchStats, Dispatcher, Load, WorkKind};
 
@@ -218,7 +218,7 @@ pub fn take_stats(dispatcher: &mut Dispatcher) -> DispatchStats {
     {
         stats.hubs.entry(delay.hub).or_default().parked += 1;
     }
-    for ((hub, queue), current) in queue_figures(dispatcher, None) {
+    for ((hub, queue), current) in queue_stats(dispatcher, None) {
         let queue = stats.queue(hub, &queue);
         (queue.waiting, queue.running) = (current.waiting, current.running);
     }

@@ -20,7 +20,7 @@ use crate::{Dispatcher, Item, StreamAddress, WorkKind};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ItemStatus {
     /// Whether it is queued, delayed or leased.
-    pub place: ItemLocation,
+    pub location: ItemLocation,
     /// When it entered this state.
     pub since: Timestamp,
     /// Whether an earlier leader has leased it. The lease is then older than `since`.
@@ -177,7 +177,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         mismatch: mismatch.map(Box::new),
         is_taken_over,
         is_redelivered: dispatcher.tracker.is_redelivered(item),
-        place: location,
+        location,
         since,
         failed_deliveries,
         parked,
@@ -195,7 +195,7 @@ fn on_disk(
 ) -> Option<ItemStatus> {
     (dispatcher.paging.index().is_some() && dispatcher.tracker.state(item).is_none()).then(|| {
         ItemStatus {
-            place: ItemLocation::Queued,
+            location: ItemLocation::Queued,
             since,
             is_taken_over: false,
             is_redelivered: item.kind() == WorkKind::Activity && since <= dispatcher.led_since,
@@ -217,7 +217,7 @@ impl ItemStatus {
         if let Some(hold) = &mut self.mismatch {
             hold.since = hold.since - ahead;
         }
-        if let ItemLocation::Delayed(until) = &mut self.place {
+        if let ItemLocation::Delayed(until) = &mut self.location {
             *until = *until - ahead;
         }
         self

@@ -50,7 +50,7 @@ pub fn hold_bytes(dispatcher: &Dispatcher) -> usize {
 }
 
 /// Returns the number of a task hub's instances that hold a slot.
-pub fn places_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
+pub fn instance_slots_in(dispatcher: &Dispatcher, hub: HubId) -> usize {
     let gate = dispatcher.flow_control.gate(hub);
     gate.map_or(0, |it| it.holders().count())
 }

@@ -78,7 +78,7 @@ pub struct UnreadTenants {
 }
 
 impl UnreadTenants {
-    /// Returns the items of a task queue that [`tenant_figures`](super::tenant_figures) lacks; `None` if there are none. Leaves out rows that
+    /// Returns the items of a task queue that [`tenant_stats`](super::tenant_stats) lacks; `None` if there are none. Leaves out rows that
     /// are still grouped by an earlier definition of the tenants.
     pub fn find(dispatcher: &Dispatcher, hub: HubId, queue: &str) -> Option<Self> {
         let mut unread = Self {

@@ -34,7 +34,10 @@ impl Recorder {
     /// Counts an item that a worker has had from `since` until `now`.
     pub(crate) fn count_completion(&mut self, lease: &Lease, since: Timestamp, now: Timestamp) {
         let (hub, kind, name) = lease.work();
-        self.stats.work(hub, kind).answered.record(now.since(since));
+        self.stats
+            .work(hub, kind)
+            .turnaround
+            .record(now.since(since));
         let version = lease.class.version.as_ref();
         self.worker_times.record(lease.work(), version, since, now);
         if kind == WorkKind::Activity {

@@ -101,7 +101,7 @@ pub struct WorkStats {
     /// Time from ready to leased.
     pub dispatched: LatencyHistogram,
     /// Time from leased to completed.
-    pub answered: LatencyHistogram,
+    pub turnaround: LatencyHistogram,
     /// Abandoned by workers, or leased for too long.
     pub abandoned: u64,
     /// Lost with their streams.
@@ -423,7 +423,7 @@ impl HubStats {
         self.ended.terminated += other.ended.terminated;
         for (work, more) in self.work.iter_mut().zip(&other.work) {
             work.dispatched.merge(&more.dispatched);
-            work.answered.merge(&more.answered);
+            work.turnaround.merge(&more.turnaround);
             work.abandoned += more.abandoned;
             work.lost += more.lost;
             work.stale += more.stale;

@@ -77,7 +77,7 @@ impl TenantStats {
 }
 
 /// Returns the numbers of the task queues that have work here, of one hub or of all.
-pub fn queue_figures(
+pub fn queue_stats(
     dispatcher: &Dispatcher,
     only: Option<HubId>,
 ) -> BTreeMap<(HubId, QueueName), TaskQueueStats> {
@@ -138,7 +138,7 @@ pub fn queue_figures(
 }
 
 /// Returns the numbers of a task queue's tenants, or of one of them. Looks at all its items and instances that are in memory.
-pub fn tenant_figures(
+pub fn tenant_stats(
     dispatcher: &Dispatcher,
     hub: HubId,
     queue: &str,

@@ -18,8 +18,8 @@ pub struct ComputedBatch {
     pub state: Option<Bytes>,
     /// Messages that the operations sent, including their results.
     pub messages: Vec<ClientMessage>,
-    /// Identifies the response: see [`crate::Entity::answered`].
-    pub answer: u64,
+    /// Identifies the response: see [`crate::Entity::last_response_id`].
+    pub response_id: u64,
 }
 
 /// The client reports more operations than the batch has.
@@ -59,8 +59,8 @@ pub fn from_computed(
     let mut dropped = Vec::new();
     for posted in batch.messages {
         if let Content::Event(response)
-        | Content::Answer {
-            answer: response, ..
+        | Content::EntityResponse {
+            result: response, ..
         } = &posted.content
             && let Some(operation) = operation_of(context, &responses, response)
         {
@@ -82,9 +82,9 @@ pub fn from_computed(
         key: context.key.clone(),
         batch: context.batch,
         state: StateChange::Set(batch.state),
-        answers: responses,
+        responses,
         messages,
-        answer: batch.answer,
+        response_id: batch.response_id,
         failures,
     })
 }

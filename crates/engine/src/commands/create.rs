@@ -160,7 +160,7 @@ pub(crate) fn insert(
         parent_trace: creation.parent_trace,
         trace: None,
         request_fingerprint: creation.request_fingerprint,
-        answered: 0,
+        last_response_id: 0,
         dialect: Dialect::default(),
         inbox: VecDeque::from([started]).into(),
         activities: Map::default(),

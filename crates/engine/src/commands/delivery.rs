@@ -69,7 +69,9 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
         } => entity::enqueue(context, &target, operation, sender, due),
         MessageBody::Lock(request) => locks::arrive(context, &target, request),
         MessageBody::Unlock { section, owner } => locks::unlock(context, &target, &section, &owner),
-        MessageBody::Answer { execution, event } => context.push_result(&target, &execution, event),
+        MessageBody::OperationResult { execution, event } => {
+            context.push_result(&target, &execution, event)
+        }
         MessageBody::LockGranted(section) => locks::granted(context, &target, &section),
         MessageBody::CheckCall(call) => rewind::calls::check(context, &target, call),
         MessageBody::CallChecked { call, is_pending } => {

@@ -180,7 +180,7 @@ pub(crate) fn complete(
 ) -> Result<Reply, TableFault> {
     let at = context.real;
     let key = batch.key;
-    let count = batch.answers.len();
+    let count = batch.responses.len();
     if context
         .tables
         .entity(&key)?
@@ -200,7 +200,7 @@ pub(crate) fn complete(
         entity.failures.add(&batch.failures);
     }
     entity.batches += 1;
-    entity.answered = batch.answer;
+    entity.last_response_id = batch.response_id;
     entity.modified_at = Some(at);
     let is_locked = entity.lock.is_some();
     if let StateChange::Set(state) = batch.state {
@@ -216,7 +216,7 @@ pub(crate) fn complete(
                 .collect()
         }
     };
-    for (operation, event) in done.into_iter().zip(batch.answers) {
+    for (operation, event) in done.into_iter().zip(batch.responses) {
         if let Some(caller) = operation.caller.filter(|_| !event.is_empty()) {
             respond(context, &key, caller, event);
         }
@@ -260,7 +260,7 @@ fn has_ready(
 }
 
 fn respond(context: &mut Context<'_>, key: &InstanceKey, caller: Caller, event: Bytes) {
-    let body = MessageBody::Answer {
+    let body = MessageBody::OperationResult {
         execution: caller.execution,
         event,
     };

@@ -26,7 +26,7 @@ pub(crate) fn event(
 
 /// Delivers a client's message. One that addresses an external event to an execution may be rejected like any other event.
 pub(crate) fn message(context: &mut Context<'_>, message: Message) -> Result<Reply, TableFault> {
-    if let MessageBody::Answer { execution, event } = &message.body
+    if let MessageBody::OperationResult { execution, event } = &message.body
         && late::is_raised(event)
         && let Some(reply) = rejection(context, &message.target, Some(execution), event)?
     {

@@ -222,7 +222,7 @@ fn unframed(key: &InstanceKey, history: Vec<Bytes>) -> Result<Vec<Bytes>, TableF
     let events = history.into_iter().flat_map(Frames::new);
     let events: Result<Vec<Bytes>, _> = events.collect();
     events.map_err(|damage| TableFault {
-        place: format!("history {key:?}"),
+        location: format!("history {key:?}"),
         reason: damage.to_string(),
     })
 }

@@ -83,7 +83,7 @@ pub(crate) fn complete(
         None => {
             let instance = context.tables.instance_mut(&key)?.expect("just changed");
             instance.status = status_after(before, &consumed);
-            instance.answered = 0;
+            instance.last_response_id = 0;
             set_custom_status(instance, turn.custom_status);
             let events = 1 + u64::from(turn.consumed) + u64::from(turn.fact_count);
             let episode = episode(&repeated.history, turn.started_at, &consumed);
@@ -257,7 +257,7 @@ fn take_over(
     };
     let instance = context.tables.instance_mut(key)?.expect("just changed");
     instance.status = computed.status;
-    instance.answered = computed.answer;
+    instance.last_response_id = computed.response_id;
     // A client that calls entities with external events needs external events as results, no matter which kind of
     // worker took the first turn.
     let is_classic = computed.dialect == Dialect::ClassicFramework;

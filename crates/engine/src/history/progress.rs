@@ -90,7 +90,7 @@ pub enum NextAttempt {
 
 /// Returns whether these runs of framed events have a failed step, an external event without a later decision, or a request to
 /// an entity that may have no response. It costs much less than [`Progress::of`].
-pub fn shows_setback<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
+pub fn may_need_attention<'a>(runs: impl IntoIterator<Item = &'a Bytes>) -> bool {
     let (mut is_event_ignored, mut requests) = (false, 0_usize);
     // A frame is a protobuf field. `Frames` would count a reference for each event.
     for frame in runs.into_iter().flat_map(|run| Fields::of(run)).flatten() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_types::Timestamp;
 
-use super::progress::{Progress, shows_setback};
+use super::progress::{Progress, may_need_attention};
 use crate::instance::Instance;
 
 /// Number of sealed runs at the end of a history that are examined. Each has 32 KiB or more.
@@ -38,7 +38,7 @@ pub fn is_possible(instance: &Instance) -> bool {
 /// Returns the last error of each step that is being retried, the most recent first, from runs of framed events.
 #[must_use]
 pub fn last_errors(runs: Vec<Bytes>) -> Vec<LastError> {
-    if !shows_setback(&runs) {
+    if !may_need_attention(&runs) {
         return Vec::new();
     }
     let retries = Progress::of(runs).retries.into_iter();

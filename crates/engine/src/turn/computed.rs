@@ -59,8 +59,8 @@ pub struct ComputedTurn {
     pub messages: Vec<ClientMessage>,
     /// Dialect of the history that the client writes.
     pub dialect: Dialect,
-    /// Identifies the response: see [`crate::Instance::answered`].
-    pub answer: u64,
+    /// Identifies the response: see [`crate::Instance::last_response_id`].
+    pub response_id: u64,
 }
 
 /// A generation as its ExecutionStarted describes it.
@@ -188,7 +188,7 @@ pub fn from_computed(
             status: lives_on,
             history_bytes: u32::try_from(history_bytes).expect("a message is below 4 GiB"),
             dialect: turn.dialect,
-            answer: turn.answer,
+            response_id: turn.response_id,
             succession,
         })),
     })

@@ -54,9 +54,9 @@ fn signals_wait_in_rows_and_run_in_order() {
             key: batch.context.key,
             batch: batch.context.batch,
             state: StateChange::Keep,
-            answers: vec![Bytes::new(); batch.events.len()],
+            responses: vec![Bytes::new(); batch.events.len()],
             messages: Vec::new(),
-            answer: 0,
+            response_id: 0,
             failures: Default::default(),
         };
         assert_eq!(

@@ -99,7 +99,7 @@ fn result_texts(complete: &CompleteBatch) -> Vec<String> {
         true => "-".to_owned(),
         false => event_text(&decode(event)),
     };
-    complete.answers.iter().map(text).collect()
+    complete.responses.iter().map(text).collect()
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn episode(turn: &Turn) -> ComputedTurn {
         timers: Vec::new(),
         messages: Vec::new(),
         dialect: Dialect::Framework,
-        answer: 7,
+        response_id: 7,
     }
 }
 
@@ -149,7 +149,10 @@ fn the_history_is_what_the_client_has_written_and_nothing_else() {
     let kinds = ["OrchestratorStarted", "ExecutionStarted", "TaskScheduled"];
     assert_eq!(cluster.kinds("x"), kinds);
     let instance = cluster.live("x");
-    assert_eq!((instance.status, instance.answered), (Status::Running, 7));
+    assert_eq!(
+        (instance.status, instance.last_response_id),
+        (Status::Running, 7)
+    );
     assert_eq!(instance.history_dialect(), Some(Dialect::Framework));
     assert!(instance.inbox.is_empty());
 }
@@ -562,7 +565,7 @@ fn an_entity_responds_through_its_client() {
         done,
         state: Some(Bytes::from_static(b"1")),
         messages: vec![response.clone()],
-        answer: 9,
+        response_id: 9,
     };
     let adopted = batch::from_computed(&batch.context, outcome(2), START, &mut || cluster.fresh());
     assert_eq!(adopted, Err(TooManyDone { done: 2, given: 1 }));
@@ -570,7 +573,7 @@ fn an_entity_responds_through_its_client() {
     assert_eq!(cluster.waiting("x"), ["EntityOperationCompleted"]);
     let entity = cluster.entity("@counter@a").expect("there");
     assert_eq!(
-        (entity.answered, entity.state.as_deref()),
+        (entity.last_response_id, entity.state.as_deref()),
         (9, Some(&b"1"[..]))
     );
 }
@@ -636,7 +639,7 @@ fn a_rewind_repeats_and_loses_nothing_that_was_asked_with_events() {
         done: 1,
         state: None,
         messages: vec![post("x", Content::Event(response))],
-        answer: 9,
+        response_id: 9,
     };
     cluster.commit_batch(&batch.context, computed);
     assert_eq!(cluster.waiting("x"), ["EntityOperationCompleted"]);
@@ -654,16 +657,16 @@ fn an_entity_that_responds_in_the_classic_manner_ends_the_call_of_a_worker() {
     let told = |request: &str| ClientMessage {
         target: "x".into(),
         execution: None,
-        content: Content::Answer {
+        content: Content::EntityResponse {
             event: event_raised(START, request, None),
-            answer: entity_event::operation_completed(START, request, None),
+            result: entity_event::operation_completed(START, request, None),
         },
     };
     let computed = ComputedBatch {
         done: 1,
         state: None,
         messages: vec![told("request"), told("Paid")],
-        answer: 9,
+        response_id: 9,
     };
     cluster.commit_batch(&batch.context, computed);
     let expected = ["EntityOperationCompleted", "EventRaised"];
@@ -712,7 +715,7 @@ fn a_rewound_caller_gets_the_result_of_a_leased_batch() {
         done: 1,
         state: Some(Bytes::from_static(b"1")),
         messages: vec![response],
-        answer: 9,
+        response_id: 9,
     };
     cluster.commit_batch(&batch.context, computed);
     assert_eq!(cluster.waiting("x"), ["EntityOperationCompleted"]);

@@ -204,7 +204,7 @@ fn the_failed_calls_and_dropped_signals_of_a_client_are_kept_too() {
         done: 2,
         state: Some("1".into()),
         messages: contents.map(message).into(),
-        answer: 9,
+        response_id: 9,
     };
     let batch = from_computed(&context, computed, START, &mut || cluster.fresh());
     commit(&mut cluster, batch.expect("it fits"));

@@ -337,7 +337,7 @@ fn a_computed_turn_with_nondeterminism_only_fails_and_tells_its_parent() {
                 message("x", ended),
             ],
             dialect: Dialect::Framework,
-            answer: 7,
+            response_id: 7,
         };
         let turn = from_computed(&context, computed, START, &mut || cluster.fresh());
         let turn = turn.expect("it has begun");

@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use longhaul_dispatch::WorkKind;
-use longhaul_partition::{Answering, ComputedOutcome, Partition, ProposeError};
+use longhaul_partition::{CompletionRef, ComputedOutcome, Partition, ProposeError};
 use longhaul_proto::backend::v1::CompleteEntityWorkItemRequest;
 use longhaul_proto::raw::CompletedTurn;
 use longhaul_routing::CompletionKind;
@@ -181,11 +181,11 @@ fn completing(
     token: &str,
     count: i32,
     keep: Keep,
-) -> Option<Answering> {
+) -> Option<CompletionRef> {
     let (key, lease) = completions
         .partitions
         .open_token_with_key(hub, kind, token)?;
-    Some(Answering {
+    Some(CompletionRef {
         lease,
         key,
         count: u32::try_from(count).ok()?,

@@ -66,7 +66,7 @@ pub(crate) fn computed_turn(
         timers: timers.map(timer).collect::<Result<_, _>>()?,
         messages: messages.posted,
         dialect: messages.dialect,
-        answer: 0,
+        response_id: 0,
     })
 }
 
@@ -79,17 +79,17 @@ pub(crate) fn computed_batch(
     let mut messages = sent(batch.messages, now, limits)?.posted;
     for message in &mut messages {
         if let Content::Event(event) = &message.content
-            && let Some(answer) = classic::plain_result(event)
+            && let Some(result) = classic::plain_result(event)
         {
             let event = event.clone();
-            message.content = Content::Answer { event, answer };
+            message.content = Content::EntityResponse { event, result };
         }
     }
     Ok(ComputedBatch {
         done: usize::try_from(done).map_err(|_| DONE_OPERATIONS.reject(&NEGATIVE_EVENTS, done))?,
         state: NEW_STATE.payload(batch.entity_state, limits)?,
         messages,
-        answer: 0,
+        response_id: 0,
     })
 }
 

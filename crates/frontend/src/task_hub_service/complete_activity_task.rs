@@ -58,7 +58,7 @@ async fn call(
         service.end_stream_lease(lease);
         if let Some(key) = without_token {
             let leases = service.dependencies.router.worker_streams().leases();
-            leases.answered_without_token(&key, task_id);
+            leases.note_response_without_token(&key, task_id);
         }
     }
     Ok(CompleteTaskResponse {})

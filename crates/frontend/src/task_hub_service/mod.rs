@@ -200,7 +200,7 @@ impl TaskHubService {
                 .router
                 .worker_streams()
                 .leases()
-                .answered(lease);
+                .note_response(lease);
         }
     }
 

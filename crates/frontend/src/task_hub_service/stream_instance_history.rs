@@ -56,7 +56,7 @@ pub(crate) async fn check_rights(
     let inspected = service.dependencies.router.client(key).inspect(key).await;
     let inspected = inspected.map_err(|error| status::of_read_error(&error))?;
     let work = inspected.and_then(|inspected| inspected.work);
-    if is_for_work_item && work.is_some_and(|it| matches!(it.place, ItemLocation::Leased(_))) {
+    if is_for_work_item && work.is_some_and(|it| matches!(it.location, ItemLocation::Leased(_))) {
         return Ok(());
     }
     rights.need(Right::Read, "a history without a leased work item")

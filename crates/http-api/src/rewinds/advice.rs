@@ -324,7 +324,7 @@ impl Decision {
 
     pub(super) fn find_undoable(&mut self, events: &[Bytes]) {
         if let Some(first) = self.later.first() {
-            self.undoable = Undoable::before(events, first.place);
+            self.undoable = Undoable::before(events, first.index);
         }
     }
 

@@ -70,7 +70,7 @@ pub(super) fn render(facts: &Facts<'_>, as_of: Time) -> RewindPlan {
     let results = descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildOutcome::GivesResult);
+        .filter(|it| it.outcome == ChildOutcome::GivesResult);
     let steps = rewind::steps(&subject.events);
     let mut calls = words::count_calls(&steps);
     calls.truncate(LISTED_MAX);
@@ -158,11 +158,11 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
     let Descendant {
         parent,
         child,
-        fate,
+        outcome,
         ..
     } = descendant;
     let is_direct = parent == root;
-    let starts_again = match fate {
+    let starts_again = match outcome {
         ChildOutcome::Rewound | ChildOutcome::Reopened if is_direct => None,
         ChildOutcome::StartsAgain(Restart::Purged) => Some("it was purged"),
         ChildOutcome::StartsAgain(Restart::Terminated) => Some("it was terminated"),

@@ -51,7 +51,7 @@ fn rethrown(instance: &str, names: &str) -> Decision {
         .position(|it| it.outcome == StepOutcome::Failed)
         .expect("one has failed");
     let later = steps[failed + 1..].iter().map(|it| Repeat {
-        place: it.attempts[0],
+        index: it.attempts[0],
         task_id: 0,
         kind: it.kind,
         name: it.name.clone(),

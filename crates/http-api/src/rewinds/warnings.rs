@@ -146,7 +146,7 @@ fn blocked(facts: &Facts<'_>) -> Option<Phrase> {
         .descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildOutcome::Blocked);
+        .filter(|it| it.outcome == ChildOutcome::Blocked);
     blocked.clone().next()?;
     Some(phrase!(
         "The rewind starts sub-orchestrations under IDs that are still in use. Those calls will fail unless you terminate the running \
@@ -209,11 +209,11 @@ fn repeats(facts: &Facts<'_>) -> Option<Phrase> {
 
 fn restarts(facts: &Facts<'_>) -> Option<Phrase> {
     let found = facts.preview.descendants.found.iter();
-    let restarted = found.filter(|it| matches!(it.fate, ChildOutcome::StartsAgain(_)));
+    let restarted = found.filter(|it| matches!(it.outcome, ChildOutcome::StartsAgain(_)));
     restarted.clone().next()?;
     let has_terminated = restarted
         .clone()
-        .any(|it| it.fate == ChildOutcome::StartsAgain(Restart::Terminated));
+        .any(|it| it.outcome == ChildOutcome::StartsAgain(Restart::Terminated));
     Some(phrase!(
         "Sub-orchestrations that start again from their beginning also repeat their successful steps: {names}.{reopen}",
         reopen = has_terminated
@@ -229,7 +229,7 @@ fn reopens(facts: &Facts<'_>) -> Option<Phrase> {
         .descendants
         .found
         .iter()
-        .filter(|it| it.fate == ChildOutcome::Reopened);
+        .filter(|it| it.outcome == ChildOutcome::Reopened);
     reopened
         .clone()
         .next()

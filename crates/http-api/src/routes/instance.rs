@@ -313,7 +313,7 @@ fn item(
             ..bare(kind, PendingState::Queued)
         };
     };
-    let (state, until, worker) = match &item_status.place {
+    let (state, until, worker) = match &item_status.location {
         ItemLocation::Queued if item_status.mismatch.is_some() => (PendingState::Held, None, None),
         ItemLocation::Queued => (PendingState::Queued, None, None),
         ItemLocation::Delayed(until) if item_status.parked => {

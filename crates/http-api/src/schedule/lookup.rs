@@ -114,7 +114,7 @@ pub(crate) async fn describe(
         schedule: stored,
         hub: &hub.name,
         now: api.timestamp(),
-        patience: api.settings().overdue_after,
+        threshold: api.settings().overdue_after,
     };
     let mut inspected = None;
     if record.is_none() && (stored.backlog > 0 || check.needs_mailbox()) {

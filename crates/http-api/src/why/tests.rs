@@ -79,7 +79,7 @@ fn with_status(status: Status) -> Inspection {
 
 fn at(location: ItemLocation, failed_deliveries: u32) -> ItemStatus {
     ItemStatus {
-        place: location,
+        location,
         since: earlier(180),
         is_taken_over: false,
         is_redelivered: false,

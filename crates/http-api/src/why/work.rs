@@ -81,7 +81,7 @@ impl<'a> WorkerPool<'a> {
             let class = (&**name, version.as_deref());
             // An activity that the dispatcher does not know yet is about to be queued.
             let offered = ItemStatus {
-                place: ItemLocation::Queued,
+                location: ItemLocation::Queued,
                 since: *scheduled_at,
                 is_taken_over: false,
                 is_redelivered: false,
@@ -484,7 +484,7 @@ impl<'a> Group<'a> {
         Self {
             kind,
             class,
-            location: item_status.place.clone(),
+            location: item_status.location.clone(),
             since: item_status.since,
             is_taken_over: item_status.is_taken_over,
             failed_deliveries: item_status.failed_deliveries,

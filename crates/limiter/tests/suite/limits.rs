@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use longhaul_limiter::{
     Account, Change, Definition, Gate, HubQueues, LaneKey, Limit, Limiter, Limits, Need,
-    PERMIT_LIFETIME, Pause, Place, Priority, ReportResponse, SILENCE_MAX, SessionId, Status,
-    Vacancy,
+    PERMIT_LIFETIME, Pause, Priority, QueuePosition, ReportResponse, SILENCE_MAX, SessionId,
+    Status, Vacancy,
 };
 use longhaul_types::HashRange;
 
@@ -39,7 +39,7 @@ struct Work {
     priority: Priority,
     class: u8,
     flow: Option<u64>,
-    position: Place,
+    position: QueuePosition,
     /// The tokens that it could use; once it is handed out, those that it has used.
     tokens: u32,
     is_given_back: bool,
@@ -52,7 +52,7 @@ const RUN: Work = Work {
     priority: Priority::DEFAULT,
     class: 0,
     flow: None,
-    position: Place::InTurn,
+    position: QueuePosition::InTurn,
     tokens: 1,
     is_given_back: false,
 };
@@ -388,13 +388,13 @@ fn tenants_take_turns_under_a_slow_rate() {
 fn instances_begin_oldest_first_across_partitions() {
     let mut cluster = Cluster::new(limit(Need::Start, 1), NO_LIMITS);
     for since in (0..40).map(|it| it * 17 % 40) {
-        let position = Place::Since(since);
+        let position = QueuePosition::Since(since);
         let start = RUN.needing(Need::Start).at(since as usize / 7 % PARTITIONS);
         cluster.add(1, Work { position, ..start });
     }
     cluster.end(40);
     let order = Vec::from_iter(cluster.handed_out.iter().map(|it| it.position));
-    assert_eq!(order, Vec::from_iter((0..40).map(Place::Since)));
+    assert_eq!(order, Vec::from_iter((0..40).map(QueuePosition::Since)));
 }
 
 #[test]

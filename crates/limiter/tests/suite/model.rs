@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use longhaul_limiter::{
-    Account, Gate, Grant, HubQueues, LaneKey, Limiter, Need, Place, Priority, Report,
+    Account, Gate, Grant, HubQueues, LaneKey, Limiter, Need, Priority, QueuePosition, Report,
     ReportResponse, SessionId,
 };
 use longhaul_types::HashRange;
@@ -225,8 +225,8 @@ fn workload(random: &mut Random) -> Vec<Work> {
 impl Leader {
     fn hold(&mut self, index: usize, work: &Work) {
         let position = match work.need {
-            Need::Start => Place::Since(work.arrives as i64),
-            Need::Turn | Need::Run => Place::InTurn,
+            Need::Start => QueuePosition::Since(work.arrives as i64),
+            Need::Turn | Need::Run => QueuePosition::InTurn,
         };
         let item = Item {
             flow: index as u64 / 4,

@@ -33,7 +33,7 @@ impl QueueGauges {
             partitions
                 .all_hosted()
                 .iter()
-                .filter_map(|it| it.diagnostics().task_queue_figures(None)),
+                .filter_map(|it| it.diagnostics().task_queue_stats(None)),
         );
         for (hub, hub_name, queues) in hubs
             .iter()

@@ -425,7 +425,7 @@ mod tests {
     fn a_standby_stops_for_a_broken_store_or_a_newer_release_and_retries_the_rest() {
         use anyhow::Error;
         let fault = || TableFault {
-            place: "a row".to_owned(),
+            location: "a row".to_owned(),
             reason: "damaged".to_owned(),
         };
         let newer = ReplayError::NewerRelease("a segment".to_owned(), "unknown".to_owned());

@@ -10,10 +10,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use bytes::Bytes;
 use longhaul_dispatch::Thresholds;
 use longhaul_engine::attention::{Flag, Reason};
-use longhaul_engine::history::progress::{Progress, shows_setback};
+use longhaul_engine::history::progress::{Progress, may_need_attention};
 use longhaul_engine::history::retries::RUNS_MAX;
 use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, TableFault, Tables};
-use longhaul_waiting::{is_suspended, shows_signs};
+use longhaul_waiting::{is_suspended, shows_symptoms};
 
 use super::entity_waits::EntityWaits;
 
@@ -114,7 +114,7 @@ impl Symptoms {
             return self.forget(key);
         };
         if self.bytes_max.is_some_and(|max| self.memory_bytes() >= max) && !self.knows(key) {
-            self.has_skipped |= shows_signs(instance);
+            self.has_skipped |= shows_symptoms(instance);
             return;
         }
         if is_suspended(instance) {
@@ -131,7 +131,7 @@ impl Symptoms {
             self.flags.remove(key);
         }
         let is_known = known.is_some() || self.entity_waits.contains(key);
-        if is_known || shows_signs(instance) {
+        if is_known || shows_symptoms(instance) {
             self.marked.insert(key.clone());
         }
     }
@@ -193,7 +193,7 @@ impl Symptoms {
         let is_known = self.flags.contains_key(key) || self.entity_waits.contains(key);
         for number in (sealed.saturating_sub(RUNS_MAX)..sealed).rev() {
             runs.insert(0, tables.history(key, &execution, number)?);
-            if number + 1 == sealed && !is_known && !shows_setback(&runs) {
+            if number + 1 == sealed && !is_known && !may_need_attention(&runs) {
                 break;
             }
         }

@@ -28,7 +28,7 @@ pub(crate) async fn run(diagnostics: Diagnostics) {
         {
             tokio::time::sleep(PAGE_PAUSE).await;
         }
-        let thresholds = diagnostics.node().config.patience;
+        let thresholds = diagnostics.node().config.thresholds;
         let has_read = |leader: &mut LeaderView<'_>| (!leader.is_reading()).then_some(leader.term);
         let read_in = diagnostics.with_attention(|leader, _| {
             leader.symptoms.begin_round();

@@ -49,7 +49,7 @@ impl Diagnostics {
     pub(super) fn scanner(&self) -> Scanner<'_, impl Fn() -> Now> {
         let node = self.node();
         Scanner {
-            thresholds: node.config.patience,
+            thresholds: node.config.thresholds,
             worker_streams: &node.worker_streams,
             code_mismatches: &node.code_mismatches,
             now: || self.now(),

@@ -258,7 +258,7 @@ impl Here<'_> {
     ) -> Inspection {
         let is_queued = |it: &Option<ItemStatus>| {
             it.as_ref()
-                .is_some_and(|it| it.place == ItemLocation::Queued)
+                .is_some_and(|it| it.location == ItemLocation::Queued)
         };
         let activities = inspection.awaited.iter().filter_map(|it| match it {
             Awaited::Activity {

@@ -15,9 +15,9 @@ pub struct PartitionStats {
     /// Whether this replica leads.
     pub leads: bool,
     /// Number of instances in memory.
-    pub resident_instances: u64,
+    pub cached_records: u64,
     /// Their approximate size in bytes.
-    pub resident_bytes: u64,
+    pub cached_bytes: u64,
     /// Number of work items that wait for a worker.
     pub queued: u64,
     /// Numbers of parked work items, by [`WorkKind`](longhaul_types::WorkKind).
@@ -37,14 +37,14 @@ pub struct PartitionStats {
 impl Diagnostics {
     /// Returns numbers for the dashboard and metrics.
     #[must_use]
-    pub fn figures(&self) -> PartitionStats {
+    pub fn stats(&self) -> PartitionStats {
         self.peek(|tables, leader| {
             let stats = tables.statistics();
             let oldest = leader.and_then(|it| it.outbox.values().min());
             PartitionStats {
                 leads: leader.is_some(),
-                resident_instances: stats.resident_instances as u64,
-                resident_bytes: stats.resident_bytes as u64,
+                cached_records: stats.cached_records as u64,
+                cached_bytes: stats.cached_bytes as u64,
                 queued: leader.map_or(0, |it| report::queued(&it.dispatcher) as u64),
                 parked: leader.map_or([0; 3], |it| it.dispatcher.tracker().parked()),
                 held: leader.map_or([0; 3], |it| it.dispatcher.holds().counts()),

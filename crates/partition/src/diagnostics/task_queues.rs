@@ -29,16 +29,16 @@ pub struct PartitionQueueStats {
 impl Diagnostics {
     /// Returns the numbers of the task queues of one hub or of all; `None` if another replica leads.
     #[must_use]
-    pub fn task_queue_figures(&self, hub: Option<HubId>) -> Option<PartitionQueueStats> {
+    pub fn task_queue_stats(&self, hub: Option<HubId>) -> Option<PartitionQueueStats> {
         let now = self.now();
-        let (hanging_after, here) = (self.node().config.patience.hanging, self.node().id);
+        let (hanging_after, here) = (self.node().config.thresholds.hanging, self.node().id);
         let mut stats = self.read_task_queues(hub, now.at, |dispatcher, limiters| {
             let unknown = report::unknown_queues(dispatcher);
             PartitionQueueStats {
                 unknown: unknown
                     .filter(|(of, _)| hub.is_none_or(|it| it == *of))
                     .collect(),
-                queues: report::queue_figures(dispatcher, hub),
+                queues: report::queue_stats(dispatcher, hub),
                 orphans: report::orphans(dispatcher, hub, hanging_after, here),
                 limiters,
             }
@@ -69,7 +69,7 @@ impl Diagnostics {
         let stats = self.read_leader(|leader, _| {
             let dispatcher = &leader.dispatcher;
             Ok((
-                report::tenant_figures(dispatcher, hub, queue, only),
+                report::tenant_stats(dispatcher, hub, queue, only),
                 UnreadTenants::find(dispatcher, hub, queue),
             ))
         });

@@ -39,7 +39,7 @@ async fn one_entry_removes_the_messages_for_all_targets() {
         partition.group().last_written(),
         tokio::time::Instant::now(),
     );
-    until(|| partition.diagnostics().figures().outboxes == 0).await;
+    until(|| partition.diagnostics().stats().outboxes == 0).await;
     assert!(began.elapsed() >= ACK_DELAY);
     assert_eq!(partition.group().last_written(), before + 1);
     for target in targets {

@@ -85,7 +85,7 @@ async fn a_start_that_is_offered_by_a_clock_that_is_set_back_happens_in_its_time
     let created = partition.propose(creation_for("a", Some(start)));
     created.await.expect("committed");
     node.clock.set_ahead(100);
-    until(|| node.partition().diagnostics().figures().queued == 1).await;
+    until(|| node.partition().diagnostics().stats().queued == 1).await;
     node.clock.set_ahead(0);
     let mut stream = node.stream(1);
     assert!(node.clock.now() < start);
@@ -189,13 +189,13 @@ async fn a_turn_whose_caller_gave_up_is_leased_again_when_the_stream_is_lost() {
     };
     drop(first);
     assert_eq!(
-        partition.diagnostics().figures().queued,
+        partition.diagnostics().stats().queued,
         0,
         "it is being committed"
     );
     drop(committing);
     assert_eq!(
-        partition.diagnostics().figures().queued,
+        partition.diagnostics().stats().queued,
         1,
         "its outcome is unknown"
     );
@@ -243,12 +243,12 @@ async fn an_item_that_no_worker_completes_is_parked_and_counted() {
         let id = claim(&node, &mut stream).await;
         partition.abandon(id, AbandonDelay::Backoff);
         let since = tokio::time::Instant::now();
-        until(|| partition.diagnostics().figures().queued == 1 || since.elapsed().as_secs() >= 55)
+        until(|| partition.diagnostics().stats().queued == 1 || since.elapsed().as_secs() >= 55)
             .await;
         waits.push(since.elapsed().as_secs());
     }
     assert_eq!(waits, [1, 2, 55, 55]);
-    assert_eq!(partition.diagnostics().figures().parked, [1, 0, 0]);
+    assert_eq!(partition.diagnostics().stats().parked, [1, 0, 0]);
 }
 
 fn raised(id: &str) -> Command {

@@ -198,7 +198,7 @@ impl CompleteRows for BreakingRows {
         }
         self.broken.store(true, Ordering::Relaxed);
         Err(TableFault {
-            place: "installation".to_owned(),
+            location: "installation".to_owned(),
             reason: "the disk is gone".to_owned(),
         })
     }
@@ -244,7 +244,7 @@ async fn only_the_leader_hands_out_work() {
     for _ in 0..3 {
         let leader = cluster.leader(&ALL).await;
         for at in ALL {
-            let stats = cluster.members[at].partition().diagnostics().figures();
+            let stats = cluster.members[at].partition().diagnostics().stats();
             let expected = if at == leader { (true, 3) } else { (false, 0) };
             assert_eq!((stats.leads, stats.queued), expected);
         }
@@ -254,12 +254,12 @@ async fn only_the_leader_hands_out_work() {
             let partition = partition.clone();
             async move { partition.wait(&key("instance 0"), WaitFor::Ended).await }
         });
-        until(|| partition.diagnostics().figures().waiters == 1).await;
+        until(|| partition.diagnostics().stats().waiters == 1).await;
         let next = cluster.members[(leader + 1) % 3].id;
         let handed = partition.group().transfer_leader(next).await;
         handed.expect("reachable");
         assert!(waiting.await.expect("no panic").is_err());
-        until(|| !partition.diagnostics().figures().leads).await;
+        until(|| !partition.diagnostics().stats().leads).await;
     }
     cluster.stop().await;
 }
@@ -275,7 +275,7 @@ async fn a_waiting_caller_gets_no_outdated_state() {
         let (partition, key) = (partition.clone(), ended.clone());
         async move { partition.wait(&key, WaitFor::Ended).await }
     });
-    until(|| partition.diagnostics().figures().waiters == 1).await;
+    until(|| partition.diagnostics().stats().waiters == 1).await;
     let end = longhaul_engine::Command::ForceTerminate {
         key: ended.clone(),
         reason: None,

@@ -96,7 +96,7 @@ async fn an_idle_or_sealed_partition_is_raised_and_otherwise_stays_as_it_is() {
             };
             let leader = &cluster.members[cluster.leader(&[0, 1, 2]).await];
             assert_eq!(state(leader), expected);
-            assert_eq!(leader.partition().diagnostics().figures().queued, 3);
+            assert_eq!(leader.partition().diagnostics().stats().queued, 3);
             cluster.converge(&[0, 1, 2]).await;
             cluster.stop().await;
         }
@@ -135,7 +135,7 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
     };
     cluster.leader(&[0]).await;
     let member = &mut cluster.members[0];
-    until(|| is_within_window(member) || member.partition().diagnostics().figures().queued >= 100)
+    until(|| is_within_window(member) || member.partition().diagnostics().stats().queued >= 100)
         .await;
     member.partition().checkpoint().await.expect("it runs");
     assert!(!is_within_window(member), "the index is being built");
@@ -144,11 +144,11 @@ async fn an_old_backlog_stays_on_disk_while_it_is_indexed_and_ends_once_despite_
     cluster.leader(&[0]).await;
     let (member, partition) = (&cluster.members[0], cluster.members[0].partition());
     assert!(
-        partition.diagnostics().figures().queued >= 100,
+        partition.diagnostics().stats().queued >= 100,
         "the build resumes"
     );
     until(|| is_within_window(member)).await;
-    assert_eq!(partition.diagnostics().figures().queued, BACKLOG as u64);
+    assert_eq!(partition.diagnostics().stats().queued, BACKLOG as u64);
     let (mut stream, mut ended) = (stream(member), BTreeSet::new());
     for _ in 0..BACKLOG {
         let claimed = stream.next().await.expect("nothing drains");

@@ -40,7 +40,7 @@ pub(super) fn admit<'a>(
         .filter(|it| it.hub == key.hub)
         .collect();
     let alarms = leader.timers.count_of_hub(key.hub, RESERVED_ITEMS);
-    let slots = memory::places_in(&leader.dispatcher, key.hub);
+    let slots = memory::instance_slots_in(&leader.dispatcher, key.hub);
     let waiting = report::queued_in(&leader.dispatcher, key.hub) + alarms + slots + of_hub.len();
     if is_owned && is_new && waiting >= RESERVED_ITEMS && !of_hub.contains(&key) {
         let full = if 2 * memory::instance_slot_bytes(&leader.dispatcher) > leader.memory_bytes() {

@@ -46,7 +46,7 @@ pub struct RpcSetup {
     /// The class of the links. No other part of the node may use it.
     pub class: Class,
     /// Handles the requests of other nodes.
-    pub answers: Arc<dyn RpcHandler>,
+    pub handler: Arc<dyn RpcHandler>,
     /// Receives notices, and the events of the links that this node opens.
     pub events: Arc<dyn ConnectionEvents>,
 }
@@ -147,7 +147,7 @@ impl RpcEndpoint {
     pub fn start(setup: RpcSetup) -> Self {
         let incoming = setup.links.accept(setup.class);
         let mut serving = JoinSet::new();
-        serving.spawn(server::accept(incoming, setup.answers));
+        serving.spawn(server::accept(incoming, setup.handler));
         Self(Arc::new(Running {
             links: setup.links,
             class: setup.class,

@@ -186,13 +186,13 @@ impl World {
         let responding = RpcEndpoint::start(RpcSetup {
             links: second,
             class,
-            answers: Arc::new(Scripted(script.clone())),
+            handler: Arc::new(Scripted(script.clone())),
             events: Arc::new(Heard::default()),
         });
         let asking = RpcEndpoint::start(RpcSetup {
             links: first,
             class,
-            answers: Arc::new(Mute),
+            handler: Arc::new(Mute),
             events: heard.clone(),
         });
         Self {
@@ -427,7 +427,7 @@ async fn requests_that_the_link_has_not_taken_fail_as_not_sent() {
     let asking = RpcEndpoint::start(RpcSetup {
         links: hub.of(ONE),
         class: Class::Forward,
-        answers: Arc::new(Mute),
+        handler: Arc::new(Mute),
         events: heard.clone(),
     });
     asking.keep(BTreeSet::from([TWO]));
@@ -505,7 +505,7 @@ async fn a_caller_that_does_not_read_its_notices_loses_its_link() {
     let _responding = RpcEndpoint::start(RpcSetup {
         links: hub.of(TWO),
         class: Class::Forward,
-        answers: Arc::new(Scripted(script.clone())),
+        handler: Arc::new(Scripted(script.clone())),
         events: Arc::new(Heard::default()),
     });
     let link = hub.of(ONE).open(TWO, Class::Forward).await.expect("a link");
@@ -596,7 +596,7 @@ fn endpoint(hub: &MemoryLinks, node: NodeId, heard: &Arc<Heard>) -> RpcEndpoint 
     RpcEndpoint::start(RpcSetup {
         links: hub.of(node),
         class: Class::Forward,
-        answers: Arc::new(Scripted(Arc::default())),
+        handler: Arc::new(Scripted(Arc::default())),
         events: heard.clone(),
     })
 }

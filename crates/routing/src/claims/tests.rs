@@ -44,7 +44,7 @@ const LARGE_BYTES: usize = 1 << 20;
 struct World {
     links: MemoryLinks,
     nodes: Vec<(NodeId, Node)>,
-    turn_patience: Duration,
+    slow_turn_after: Duration,
 }
 
 struct Node {
@@ -126,7 +126,7 @@ impl World {
 
     /// Runs a test that holds a turn twice: with the default timeout, and with leaders that never offer it again.
     async fn with_held_turns(test: impl AsyncFn(Self)) {
-        for turn_timeout in [Config::default().turn_patience, Duration::ZERO] {
+        for turn_timeout in [Config::default().slow_turn_after, Duration::ZERO] {
             let world = Self::apart_with(&[ONE, TWO], turn_timeout).await;
             world.meet().await;
             test(world).await;
@@ -135,29 +135,29 @@ impl World {
 
     /// Checks that a stream gets no item, for a time in which no held turn is offered again.
     async fn nothing_yet(&self, stream: &mut WorkerStream) {
-        if self.turn_patience.is_zero() {
+        if self.slow_turn_after.is_zero() {
             return nothing(stream).await;
         }
-        let claimed = timeout(self.turn_patience / 3, stream.next()).await;
+        let claimed = timeout(self.slow_turn_after / 3, stream.next()).await;
         assert!(claimed.is_err(), "{claimed:?}");
     }
 
     /// Starts nodes without links.
     async fn apart(nodes: &[NodeId]) -> Self {
-        Self::apart_with(nodes, Config::default().turn_patience).await
+        Self::apart_with(nodes, Config::default().slow_turn_after).await
     }
 
-    async fn apart_with(nodes: &[NodeId], turn_patience: Duration) -> Self {
+    async fn apart_with(nodes: &[NodeId], slow_turn_after: Duration) -> Self {
         let links = MemoryLinks::new();
         let mut started = Vec::new();
         for node in nodes {
-            started.push((*node, Node::start(*node, &links, turn_patience).await));
+            started.push((*node, Node::start(*node, &links, slow_turn_after).await));
         }
         let nodes = started;
         Self {
             links,
             nodes,
-            turn_patience,
+            slow_turn_after,
         }
     }
 
@@ -184,7 +184,7 @@ impl World {
 }
 
 impl Node {
-    async fn start(node: NodeId, links: &MemoryLinks, turn_patience: Duration) -> Self {
+    async fn start(node: NodeId, links: &MemoryLinks, slow_turn_after: Duration) -> Self {
         let count = PartitionCount::new(1).expect("a power of two");
         let rows = MemStore::new().partition(PartitionId(0)).expect("memory");
         let state = PartitionState::new(PartitionId(0), count);
@@ -193,7 +193,7 @@ impl Node {
             count,
             node,
             config: Config {
-                turn_patience,
+                slow_turn_after,
                 checkpoint_thread: BlockingThread::Caller,
                 ..Config::default()
             },
@@ -221,7 +221,7 @@ impl Node {
         let rpc = RpcEndpoint::start(RpcSetup {
             links: links.of(node),
             class: Class::Forward,
-            answers: handler.clone(),
+            handler: handler.clone(),
             events: handler.clone(),
         });
         claims.serve(&rpc);

@@ -189,7 +189,7 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
                     stream,
                     slots: freed.slots.to_vec(),
                     ended: freed.ended,
-                    unanswered: freed.unanswered,
+                    unanswered: freed.without_response,
                 });
             Wire::Freed(proto::Freed {
                 streams: streams.collect(),
@@ -218,7 +218,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
                 let of_stream = Freed {
                     slots: by_kind(&freed.slots)?,
                     ended: freed.ended,
-                    unanswered: freed.unanswered,
+                    without_response: freed.unanswered,
                 };
                 Ok((freed.stream, of_stream))
             });

@@ -179,7 +179,7 @@ fn blocked(work: &wire::BlockedWork) -> Option<BlockedWork> {
 }
 
 fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
-    let place = match standing.place {
+    let location = match standing.location {
         ItemLocation::Queued => Place::Queued(s::Nothing {}),
         ItemLocation::Delayed(until) => Place::DelayedUntil(timestamp_to_wire(until)),
         ItemLocation::Leased(holder) => Place::Out(wire::Holder {
@@ -207,12 +207,12 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
             error_type: it.error.error_type,
             message: it.error.message,
         }),
-        place: Some(place),
+        place: Some(location),
     }
 }
 
 fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
-    let place = match required(standing.place, "place")? {
+    let location = match required(standing.place, "place")? {
         Place::Queued(_) => ItemLocation::Queued,
         Place::DelayedUntil(until) => ItemLocation::Delayed(timestamp(Some(until))?),
         Place::Out(wire::Holder { node: 0, .. }) => ItemLocation::Leased(None),
@@ -222,7 +222,7 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
         })),
     };
     Ok(ItemStatus {
-        place,
+        location,
         since: timestamp(standing.since)?,
         failed_deliveries: standing.failed_deliveries,
         is_taken_over: standing.taken_over,

@@ -171,7 +171,7 @@ fn taken_id(preview: &RewindPreview) -> Option<Hazard> {
             .failure
             .as_ref()
             .is_some_and(|it| it.kind == ID_TAKEN);
-        let starts_over = it.fate == ChildOutcome::StartsAgain(Restart::Replaced);
+        let starts_over = it.outcome == ChildOutcome::StartsAgain(Restart::Replaced);
         it.is_id_taken && starts_over && !was_rejected && it.child.condition == Condition::Always
     });
     taken.map(|it| Hazard::IdTaken(it.child.instance.clone()))

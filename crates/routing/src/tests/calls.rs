@@ -308,7 +308,7 @@ async fn a_cancelled_wait_ends_at_the_leader() {
     let replica = cluster.replica(leader, id).expect("it leads");
     let client = cluster.router(BYSTANDER).client(&key("a"));
     let waiting = tokio::spawn(async move { client.wait(&key("a"), WaitFor::Ended).await });
-    until(|| replica.diagnostics().figures().waiters == 1).await;
+    until(|| replica.diagnostics().stats().waiters == 1).await;
     waiting.abort();
-    until(|| replica.diagnostics().figures().waiters == 0).await;
+    until(|| replica.diagnostics().stats().waiters == 0).await;
 }

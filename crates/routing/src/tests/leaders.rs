@@ -143,12 +143,12 @@ async fn waits_continue_at_the_next_leader() {
         })
         .collect();
     let old = cluster.replica(leader, id).expect("it leads");
-    until(|| old.diagnostics().figures().waiters == rest.len() as u64).await;
+    until(|| old.diagnostics().stats().waiters == rest.len() as u64).await;
     drop(old);
     cluster.nodes[&leader].partitions.stop().await;
     let next = cluster.leader(id).await;
     let new = cluster.replica(next, id).expect("it leads");
-    until(|| new.diagnostics().figures().waiters == rest.len() as u64).await;
+    until(|| new.diagnostics().stats().waiters == rest.len() as u64).await;
     done(&client(BYSTANDER), create("a")).await;
     done(&client(BYSTANDER), terminate("a")).await;
     for waited in join_all(waiting).await {

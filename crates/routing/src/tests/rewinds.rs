@@ -280,7 +280,7 @@ async fn a_child_that_has_handled_its_failure_is_rewound_before_its_parent() {
         .expect("readable")
         .expect("it has failed")
         .descendants;
-    assert_eq!(descendants.found[0].fate, ChildOutcome::Rewound);
+    assert_eq!(descendants.found[0].outcome, ChildOutcome::Rewound);
     assert_eq!(descendants.running_nothing, std::slice::from_ref(&child.id));
     let advised = router.advise_rewind(&key(PARENT)).await.expect("readable");
     let [first, last] = &advised[..] else {

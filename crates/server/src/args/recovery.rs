@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use longhaul_backup::Place;
+use longhaul_backup::BackupLocation;
 use longhaul_bucket::Location;
 use longhaul_cli::operate::{BackupChoice, BucketArgs};
 use longhaul_cli::{COMMON_OPTIONS, Output};
@@ -17,7 +17,7 @@ pub struct RestoreArgs {
     /// Backup directory, or a bucket URL such as s3://BUCKET/PATH. If it holds several backups from `backup create
     /// --keep`, the newest is used
     #[arg(value_name = "DIR|URL")]
-    pub backup: Place,
+    pub backup: BackupLocation,
 
     /// The backup in the bucket
     #[command(flatten)]

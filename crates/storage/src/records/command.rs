@@ -444,9 +444,9 @@ fn batch_to_wire(batch: &CompleteBatch) -> c::CompleteBatch {
         batch: batch.batch,
         keep_state,
         state,
-        encoded_answers: batch.answers.clone(),
+        encoded_answers: batch.responses.clone(),
         messages: batch.messages.iter().map(message::to_wire).collect(),
-        answer: batch.answer,
+        answer: batch.response_id,
         failures: entity::failures_to_wire(&batch.failures),
     }
 }
@@ -461,9 +461,9 @@ fn batch(batch: c::CompleteBatch) -> Result<CompleteBatch, Corrupt> {
         } else {
             StateChange::Set(batch.state)
         },
-        answers: batch.encoded_answers,
+        responses: batch.encoded_answers,
         messages: messages.collect::<Result<_, _>>()?,
-        answer: batch.answer,
+        response_id: batch.answer,
         failures: entity::failures_from_wire(batch.failures)?,
     })
 }

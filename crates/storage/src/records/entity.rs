@@ -61,7 +61,7 @@ fn to_wire(entity: &Entity) -> wire::Entity {
         spilled_owner_lane: list::spilled_to_wire(&entity.owner_lane),
         spilled_queue: list::spilled_to_wire(&entity.queue),
         spilled_scheduled: entity.scheduled.spilled,
-        answered: entity.answered,
+        answered: entity.last_response_id,
         failures: failures_to_wire(&entity.failures),
     }
 }
@@ -87,7 +87,7 @@ fn from_wire(entity: wire::Entity) -> Result<Entity, Corrupt> {
             spilled: entity.spilled_scheduled,
         },
         recent: recent.collect::<Result<_, _>>()?,
-        answered: entity.answered,
+        last_response_id: entity.answered,
         failures: failures_from_wire(entity.failures)?,
     })
 }

@@ -79,7 +79,7 @@ fn to_wire(instance: &Instance) -> wire::Instance {
         locks: instance.locks.iter().map(held_to_wire).collect(),
         rewound: instance.rewound,
         kicked: instance.replay_pending,
-        answered: instance.answered,
+        answered: instance.last_response_id,
         dialect: dialect_to_wire(instance.dialect).into(),
         handover: instance.handover.as_deref().map(handover_to_wire),
         spilled_inbox: list::spilled_to_wire(&instance.inbox),
@@ -153,7 +153,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         rewound: instance.rewound,
         replay_pending: instance.kicked,
         late_events: late_events_from_wire(instance.late_events),
-        answered: instance.answered,
+        last_response_id: instance.answered,
         dialect: dialect(instance.dialect)?,
         handover: instance.handover.map(handover).transpose()?,
     })

@@ -92,7 +92,7 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
             section_id: text_to_wire(section),
             owner: Some(entity::caller_to_wire(owner)),
         }),
-        MessageBody::Answer { execution, event } => Body::Answer(m::Answer {
+        MessageBody::OperationResult { execution, event } => Body::Answer(m::Answer {
             execution_id: execution_to_wire(execution),
             encoded_event: event.clone(),
         }),
@@ -141,7 +141,7 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
             section: text(&unlock.section_id, "critical section id")?,
             owner: entity::caller(required(unlock.owner, "owner")?)?,
         },
-        Body::Answer(result) => MessageBody::Answer {
+        Body::Answer(result) => MessageBody::OperationResult {
             execution: execution(&result.execution_id)?,
             event: result.encoded_event,
         },

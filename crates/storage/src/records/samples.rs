@@ -188,7 +188,7 @@ pub(crate) fn instance() -> Instance {
         late_events: Default::default(),
         handover: None,
         lineage: None,
-        answered: 0,
+        last_response_id: 0,
         dialect: Dialect::Portable,
     }
 }
@@ -231,7 +231,7 @@ pub(crate) fn rewound_instance() -> Instance {
 /// Returns an instance whose turns a client computes.
 pub(crate) fn computed_instance() -> Instance {
     Instance {
-        answered: 0xFEDC_BA98_7654_3210,
+        last_response_id: 0xFEDC_BA98_7654_3210,
         dialect: Dialect::ClassicFramework,
         ..instance()
     }
@@ -370,7 +370,7 @@ pub(crate) fn plain_instance() -> Instance {
         late_events: Default::default(),
         handover: None,
         lineage: None,
-        answered: 0,
+        last_response_id: 0,
         dialect: Dialect::Portable,
     }
 }
@@ -425,7 +425,7 @@ pub(crate) fn entity() -> Entity {
         created_at: NOON,
         modified_at: Some(at(5)),
         batches: 4,
-        answered: 0,
+        last_response_id: 0,
         last_seq: 9,
         lock: Some(section()),
         owner_lane: VecDeque::from([operation(caller())]).into(),
@@ -471,7 +471,7 @@ pub(crate) fn failing_entity() -> Entity {
 /// Returns an entity whose last batch a client has computed.
 pub(crate) fn computed_entity() -> Entity {
     Entity {
-        answered: 0xFEDC_BA98_7654_3210,
+        last_response_id: 0xFEDC_BA98_7654_3210,
         ..entity()
     }
 }
@@ -629,7 +629,7 @@ pub(crate) fn messages() -> Vec<(&'static str, Message)> {
         ),
         (
             "message-answer",
-            MessageBody::Answer {
+            MessageBody::OperationResult {
                 execution: execution(1),
                 event: event("EntityOperationCompleted"),
             },

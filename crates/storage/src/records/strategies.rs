@@ -277,14 +277,14 @@ prop_compose! {
         (locks, handover) in (btree_map(any_text(), any_locks(), 0..3), option::of(any_handover())),
         (history, rewinds, rewound, replay_pending) in
             (any_history(), option::of(any_rewinds()), any::<bool>(), any::<bool>()),
-        (answered, dialect, (kept, bytes, dropped)) in (any::<u64>(), any_dialect(), any::<(u64, u64, u64)>()),
+        (last_response_id, dialect, (kept, bytes, dropped)) in (any::<u64>(), any_dialect(), any::<(u64, u64, u64)>()),
     ) -> Instance {
         Instance {
             name, version, execution, status, turns, last_seq, created_at, updated_at,
             completed_at, scheduled_start, turn_started_at, input, output, failure, custom_status,
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
             inbox, activities, timers, children, locks, history, rewinds, rewound, replay_pending,
-            answered, dialect, handover, lineage,
+            last_response_id, dialect, handover, lineage,
             late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }
     }
@@ -362,7 +362,7 @@ prop_compose! {
     pub(crate) fn any_entity()(
         state in payload(),
         (created_at, modified_at) in (any_timestamp(), option::of(any_timestamp())),
-        (batches, last_seq, answered) in any::<(u64, u64, u64)>(),
+        (batches, last_seq, last_response_id) in any::<(u64, u64, u64)>(),
         lock in option::of(any_section()),
         owner_lane in queue_of(any_operation()),
         queue in queue_of(any_queued()),
@@ -372,7 +372,7 @@ prop_compose! {
     ) -> Entity {
         Entity {
             state, created_at, modified_at, batches, last_seq, lock, owner_lane,
-            queue, scheduled, recent: recent.into(), answered, failures,
+            queue, scheduled, recent: recent.into(), last_response_id, failures,
         }
     }
 }
@@ -489,7 +489,7 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         (any_text(), any_caller())
             .prop_map(|(section, owner)| MessageBody::Unlock { section, owner }),
         (any_execution(), any_bytes())
-            .prop_map(|(execution, event)| MessageBody::Answer { execution, event }),
+            .prop_map(|(execution, event)| MessageBody::OperationResult { execution, event }),
         any_section().prop_map(MessageBody::LockGranted),
         lineage::any_report().prop_map(MessageBody::ChildReport),
         any_instance_key().prop_map(|key| MessageBody::CheckInstance { entity: key.id }),

@@ -160,7 +160,7 @@ fn computed_to_wire(computed: &Computed) -> t::Computed {
         status: computed.status.to_wire(),
         history_bytes: computed.history_bytes,
         dialect: dialect_to_wire(computed.dialect).into(),
-        answer: computed.answer,
+        answer: computed.response_id,
         succession: computed.succession.as_ref().map(succession_to_wire),
     }
 }
@@ -170,7 +170,7 @@ fn computed(computed: t::Computed) -> Result<Computed, Corrupt> {
         status: status(computed.status)?,
         history_bytes: computed.history_bytes,
         dialect: dialect(computed.dialect)?,
-        answer: computed.answer,
+        response_id: computed.answer,
         succession: computed.succession.map(succession).transpose()?,
     })
 }

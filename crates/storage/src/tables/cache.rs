@@ -181,8 +181,8 @@ impl RecordCache {
 
     pub(super) fn statistics(&self) -> Statistics {
         Statistics {
-            resident_instances: self.by_key.len(),
-            resident_bytes: self.bytes,
+            cached_records: self.by_key.len(),
+            cached_bytes: self.bytes,
             dirty_instances: self.dirty.len(),
         }
     }

@@ -41,7 +41,7 @@ pub struct Check<'a> {
     /// The current time.
     pub now: Timestamp,
     /// How late a run can be before that is a problem.
-    pub patience: Duration,
+    pub threshold: Duration,
 }
 
 /// The operations of a schedule's entity.
@@ -83,7 +83,7 @@ impl Check<'_> {
     }
 
     fn sample(&self) -> Option<InstanceId> {
-        let due = Time::new(self.now.seconds, self.now.nanos).minus(self.patience);
+        let due = Time::new(self.now.seconds, self.now.nanos).minus(self.threshold);
         let id = match &self.schedule.state {
             _ if !self.is_active() => None,
             State::Cron(it) => it.run_to_begin(timestamp(due).into()),
@@ -157,7 +157,7 @@ impl Check<'_> {
             }
             State::External => return None,
         };
-        Some(self.now.since(due)).filter(|it| *it > self.patience)
+        Some(self.now.since(due)).filter(|it| *it > self.threshold)
     }
 
     fn late(&self, mailbox: Option<Mailbox<'_>>) -> Option<ScheduleProblem> {
@@ -225,7 +225,7 @@ impl Check<'_> {
     /// Reports a due time whose overlap check takes too long.
     fn slow_overlap_check(&self, cron: &longhaul_cron::Schedule) -> Option<ScheduleProblem> {
         let delay = self.now.since(cron.pending?.into());
-        let has_waited = self.now.since(self.schedule.changed_at) > self.patience;
+        let has_waited = self.now.since(self.schedule.changed_at) > self.threshold;
         has_waited.then(|| self.overdue(delay))
     }
 
@@ -263,7 +263,7 @@ impl Check<'_> {
 
     fn pending(&self, run: &InstanceView) -> Option<ScheduleProblem> {
         let age = self.now.since(run.created_at);
-        if run.status != Status::Pending || age <= self.patience {
+        if run.status != Status::Pending || age <= self.threshold {
             return None;
         }
         let (name, run) = (Phrase::name(&run.name), Phrase::name(run.key.id.as_str()));
@@ -290,7 +290,7 @@ impl Check<'_> {
         current: Option<&InstanceView>,
     ) -> Option<ScheduleProblem> {
         let delay = self.now.since(cron.late_since()?.into());
-        if delay <= self.patience {
+        if delay <= self.threshold {
             return None;
         }
         let what = phrase!(
@@ -408,7 +408,7 @@ impl Check<'_> {
         let delay = run.created_at.since(timestamp(interval.last_run_at?.time));
         let count = u64::try_from(delay.as_nanos() / interval.period()?.as_nanos()).ok()?;
         let is_recent = self.now.since(run.created_at) < MISSED_WINDOW;
-        let is_missed = count > 0 && delay > self.patience && self.may_have_missed(interval);
+        let is_missed = count > 0 && delay > self.threshold && self.may_have_missed(interval);
         (is_missed && is_recent).then(|| self.missed(count))
     }
 

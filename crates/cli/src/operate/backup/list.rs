@@ -5,7 +5,7 @@ use std::path::Path;
 
 use longhaul_backup::in_bucket::{Found, Millis, ReadError, Source, Window, find_all};
 use longhaul_backup::manifest::{Manifest, ManifestError};
-use longhaul_backup::{Place, series};
+use longhaul_backup::{BackupLocation, series};
 use longhaul_bucket::Bucket;
 use serde_json::json;
 
@@ -17,19 +17,19 @@ use crate::document::{Document, Fit};
 type Listed = (Found, Vec<Window>);
 
 pub(super) async fn execute(
-    location: &Place,
+    location: &BackupLocation,
     bucket: &BucketArgs,
     output: Output,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let (all, name) = match location {
-        Place::Directory(dir) => {
+        BackupLocation::Directory(dir) => {
             if let Err(error @ ManifestError::IsBucket) = Manifest::read(dir) {
                 return Err(Failure::mistyped(format!("{}: {error}", dir.display())));
             }
             (in_directory(dir, session)?, dir.display().to_string())
         }
-        Place::Bucket(url) => {
+        BackupLocation::Bucket(url) => {
             let mut all = in_bucket(&bucket.open(url)?, session).await?;
             if let Some(dir) = url.directory().filter(|it| all.is_empty() && it.is_dir()) {
                 all = in_directory(dir, session)?;

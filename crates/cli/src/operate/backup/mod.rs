@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use longhaul_backup::in_bucket::Millis;
-use longhaul_backup::{Place, series};
+use longhaul_backup::{BackupLocation, series};
 
 pub use self::bucket_args::BucketArgs;
 use super::{Failure, Outcome, Output, Session, Target};
@@ -44,7 +44,7 @@ pub enum BackupCommand {
         /// New or empty directory, or a bucket URL such as s3://BUCKET/PATH. A backup in a directory is readable only
         /// by you
         #[arg(value_name = "DIR|URL")]
-        location: Place,
+        location: BackupLocation,
 
         /// Rotate backups: write to a timestamped subdirectory, verify the new backup, then delete all but the newest N
         #[arg(long, value_name = "N")]
@@ -62,7 +62,7 @@ pub enum BackupCommand {
     List {
         /// Backup directory, or a bucket URL such as s3://BUCKET/PATH
         #[arg(value_name = "DIR|URL")]
-        location: Place,
+        location: BackupLocation,
 
         /// The bucket
         #[command(flatten)]
@@ -85,7 +85,7 @@ pub struct VerifyArgs {
     /// Backup directory, or a bucket URL such as s3://BUCKET/PATH. If it holds several backups from `backup create
     /// --keep`, the newest is used
     #[arg(value_name = "DIR|URL")]
-    pub location: Place,
+    pub location: BackupLocation,
 
     /// The backup in the bucket
     #[command(flatten)]
@@ -141,11 +141,11 @@ pub(super) async fn execute(
             bucket,
             target,
         } => match (location, keep) {
-            (Place::Directory(dir), None) => create::execute(&dir, &target, session).await,
-            (Place::Directory(dir), Some(keep)) => {
+            (BackupLocation::Directory(dir), None) => create::execute(&dir, &target, session).await,
+            (BackupLocation::Directory(dir), Some(keep)) => {
                 add_to_series(&dir, keep, &target, session).await
             }
-            (Place::Bucket(url), keep) => {
+            (BackupLocation::Bucket(url), keep) => {
                 upload::execute((&url, &bucket.open(&url)?), keep, &target, session).await
             }
         },
@@ -159,7 +159,7 @@ pub(super) async fn execute(
             choice,
             output,
         }) => {
-            let Place::Directory(dir) = location else {
+            let BackupLocation::Directory(dir) = location else {
                 return Err(Failure::failed(
                     "only the server's binary can verify a backup in a bucket",
                 ));

@@ -82,7 +82,7 @@ impl Fixture {
         let freed = Freed {
             slots: [0, slots, 0],
             ended: Vec::new(),
-            unanswered: 0,
+            without_response: 0,
         };
         let streams = BTreeMap::from([(self.stream.id, freed)]);
         self.registry.freed(THERE, &streams);

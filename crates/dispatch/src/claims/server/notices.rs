@@ -47,7 +47,7 @@ impl Notices {
         // Nodes only track the leases of activities.
         if slot.kind == WorkKind::Activity {
             freed.ended.extend(slot.ended);
-            freed.unanswered += u32::from(!slot.has_response);
+            freed.without_response += u32::from(!slot.has_response);
         }
         drop(waiting);
         self.more.notify_one();

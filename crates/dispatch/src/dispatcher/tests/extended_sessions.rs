@@ -61,7 +61,7 @@ impl Fixture {
             timers: Vec::new(),
             messages: Vec::new(),
             dialect: Dialect::Framework,
-            answer: 1,
+            response_id: 1,
         };
         let mut fresh = || ExecutionId::new("fresh");
         let turn = from_computed(&context, turn, self.now, &mut fresh).expect("it begins");
@@ -137,7 +137,7 @@ fn a_kept_lease_does_not_count_as_leased_until_there_is_work() {
         let status = it.turn_standing(&Fixture::key("a"));
         let rows = report::backlog(&it.dispatcher, Some(HUB));
         let out: u64 = rows.iter().map(|row| row.out).sum();
-        (status.map(|it| it.place), out)
+        (status.map(|it| it.location), out)
     };
     let holder = StreamAddress {
         node: NodeId(1),

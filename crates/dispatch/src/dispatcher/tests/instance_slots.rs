@@ -267,7 +267,7 @@ impl Limited {
         let dispatcher = &self.fixture.dispatcher;
         let holders =
             report::holders(dispatcher, (HUB, &scope(), Need::Start), usize::MAX, HERE).instances;
-        let stats = report::queue_figures(dispatcher, None);
+        let stats = report::queue_stats(dispatcher, None);
         let counted: u64 = stats.values().map(|it| it.instances).sum();
         // A negative zero would be printed with its sign.
         assert!(stats.values().all(|it| it.per_second.is_sign_positive()));

@@ -96,7 +96,7 @@ fn a_result_counts_until_the_activity_is_handed_out_again() {
             assert_eq!(fixture.claim(&stream, WorkKind::Activity).len(), 1);
         }
         for id in ["b", "a"] {
-            let taken = fixture.dispatcher.take_over_answered(
+            let taken = fixture.dispatcher.take_over_completed(
                 &mut fixture.tables,
                 &Fixture::key(id),
                 early,

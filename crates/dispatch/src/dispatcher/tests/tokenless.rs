@@ -452,10 +452,10 @@ fn a_node_forgets_the_lease_that_a_result_completes_and_keeps_others() {
     let leases = StreamLeases::default();
     leases.add(fixture.change_leader());
     for (id, task_id) in [("b", alias), ("a", alias ^ 1), ("a", alias & i32::MAX)] {
-        leases.answered_without_token(&Fixture::key(id), task_id);
+        leases.note_response_without_token(&Fixture::key(id), task_id);
         assert!(!leases.is_empty(), "{id} {task_id}");
     }
-    leases.answered_without_token(&Fixture::key("a"), alias);
+    leases.note_response_without_token(&Fixture::key("a"), alias);
     assert!(leases.is_empty());
 }
 

@@ -37,8 +37,7 @@ impl Hub {
                     hub.holders.push((id.clone(), account(held)));
                 }
                 if let Some((_, wanted)) = step.split_once('?') {
-                    hub.awaits
-                        .insert(id.clone(), Awaits::Place(account(wanted)));
+                    hub.awaits.insert(id.clone(), Awaits::Slot(account(wanted)));
                 }
                 if let Some(parent) = parent.replace(id.clone())
                     && let Awaits::Children(children) = hub

@@ -95,7 +95,7 @@ pub fn advise(subject: &Subject) -> Option<Advice> {
             later: later(named),
         },
         _ if !undone.indexes.is_empty() => {
-            let is_in_last_turn = |it: &Repeat| undone.last_turn.binary_search(&it.place).is_ok();
+            let is_in_last_turn = |it: &Repeat| undone.last_turn.binary_search(&it.index).is_ok();
             let last = failed.filter(|it| is_removed(it)).max_by_key(|it| end(it));
             let last = last.map(|step| {
                 (

@@ -43,7 +43,7 @@ pub struct RewindPlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repeat {
     /// Index of its event in the history.
-    pub place: usize,
+    pub index: usize,
     /// Action id.
     pub task_id: i32,
     /// The kind of the action.
@@ -212,7 +212,7 @@ fn planned_child(
         task_id: child.id,
         instance: child.instance,
         name: child.name,
-        index: repeat.place,
+        index: repeat.index,
         failure: repeat.failure,
         condition: repeat.condition,
         call,
@@ -235,7 +235,7 @@ pub(super) fn repeats<'a>(
             return None;
         }
         let repeat = Repeat {
-            place: entry.index,
+            index: entry.index,
             task_id: entry.id,
             kind: action.kind,
             name: action.name.clone(),

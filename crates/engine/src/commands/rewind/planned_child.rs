@@ -87,7 +87,7 @@ impl PlannedChild {
 
     /// Returns what becomes of this child of `parent`, if `found` is the instance with its id.
     #[must_use]
-    pub fn fate(&self, parent: &InstanceView, found: Option<&InstanceView>) -> ChildOutcome {
+    pub fn outcome(&self, parent: &InstanceView, found: Option<&InstanceView>) -> ChildOutcome {
         let found = match (self.call, found) {
             (CallState::Removed, None) => return ChildOutcome::StartsAgain(Restart::CalledAgain),
             (_, None) => return ChildOutcome::StartsAgain(Restart::Purged),

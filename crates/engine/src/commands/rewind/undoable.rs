@@ -48,7 +48,7 @@ impl Compensation {
             Advice::RewindUnlessUndone { failed, later }
             | Advice::RewindOrFromCall { failed, later }
             | Advice::FromCall { failed, later, .. } => Some(Self {
-                undoable: Undoable::before(&subject.events, later.first()?.place),
+                undoable: Undoable::before(&subject.events, later.first()?.index),
                 failed,
                 later,
             }),
@@ -125,7 +125,7 @@ impl Undoable {
         let repeats = plan
             .repeats
             .iter()
-            .filter(|it| it.place < self.end && it.before != Before::Failed);
+            .filter(|it| it.index < self.end && it.before != Before::Failed);
         let children = plan
             .children
             .iter()

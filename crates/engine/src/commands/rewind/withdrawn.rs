@@ -266,7 +266,7 @@ fn message_indexes(messages: &[Outgoing]) -> BTreeMap<Address, VecDeque<usize>> 
                 MessageBody::Operation { operation, .. } => {
                     (target, operation_name(&operation.event).into())
                 }
-                MessageBody::Event(event) | MessageBody::Answer { event, .. } => {
+                MessageBody::Event(event) | MessageBody::OperationResult { event, .. } => {
                     match read(event) {
                         Stored::Raised(name) => (target, name),
                         _ => continue,

@@ -79,7 +79,7 @@ fn attempts_of_one_step_are_counted_while_another_one_follows() {
     ];
     for (words, expected) in cases {
         assert_eq!(retries(words), expected, "{words}");
-        assert!(shows_setback([&history(words)]), "{words}");
+        assert!(may_need_attention([&history(words)]), "{words}");
     }
 }
 
@@ -174,11 +174,11 @@ fn an_event_is_ignored_if_nothing_follows_and_its_name_never_had_an_effect() {
             "{words}"
         );
         assert!(
-            expected.is_none() || shows_setback([&history(words)]),
+            expected.is_none() || may_need_attention([&history(words)]),
             "{words}"
         );
     }
-    assert!(!shows_setback([&history(
+    assert!(!may_need_attention([&history(
         "| Check:1 | event:Approval ok:1 timer:2"
     )]));
 }
@@ -236,7 +236,7 @@ fn entities_are_awaited_until_they_have_responded() {
         }
         let run = run.freeze();
         assert!(
-            expected.is_empty() || shows_setback([&run]),
+            expected.is_empty() || may_need_attention([&run]),
             "case {number}"
         );
         let expected = expected

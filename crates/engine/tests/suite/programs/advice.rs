@@ -90,7 +90,7 @@ impl Player {
             if !is_certain && repeat.condition == Condition::Always {
                 repeat.condition = Condition::IfReached;
             }
-            let key = key_of(decode(&subject.events[repeat.place])).expect("an action");
+            let key = key_of(decode(&subject.events[repeat.index])).expect("an action");
             self.announced.repeats.insert(key, repeat);
         }
         let mut rewound = Vec::new();
@@ -105,7 +105,7 @@ impl Player {
                 .instance(name)
                 .map(|it| InstanceView::of(&key, it));
             let is_certain = is_certain && child.condition == Condition::Always;
-            let outcome = child.fate(&self.world.cluster.view(id), view.as_ref());
+            let outcome = child.outcome(&self.world.cluster.view(id), view.as_ref());
             if matches!(outcome, ChildOutcome::StartsAgain(_))
                 || child.condition == Condition::IfReachedLater
             {

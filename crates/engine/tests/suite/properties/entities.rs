@@ -93,7 +93,7 @@ impl World {
     /// SYS-2: the operations that are committed are those that the worker got.
     fn complete_batch(&mut self, batch: &Batch, complete: CompleteBatch) {
         let key = batch.context.key.clone();
-        let done = complete.answers.len();
+        let done = complete.responses.len();
         let ready = self.cluster.entity(key.id.as_str()).map(requests);
         let command = Command::CompleteBatch(Box::new(complete));
         if self.apply_at_home(command, &key).reply == Reply::Done {

@@ -53,7 +53,7 @@ impl Cause {
     fn of(key: &InstanceKey, command: &Command, outcome: &Outcome) -> Self {
         match command {
             Command::CompleteBatch(batch) if batch.key == *key && outcome.reply == Reply::Done => {
-                Self::Batch(batch.answers.len())
+                Self::Batch(batch.responses.len())
             }
             Command::Purge { targets } if targets.iter().any(|it| it.key == *key) => Self::Purge,
             _ => Self::Other,

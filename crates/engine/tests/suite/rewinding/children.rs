@@ -134,7 +134,7 @@ fn checked_outcome(cluster: &mut Cluster) -> ChildOutcome {
         panic!("the parent waits for one child");
     };
     let before = child_view(cluster);
-    let outcome = planned.fate(&cluster.view(PARENT), before.as_ref());
+    let outcome = planned.outcome(&cluster.view(PARENT), before.as_ref());
     rewind_expecting(cluster, outcome);
     outcome
 }

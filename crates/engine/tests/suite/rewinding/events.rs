@@ -70,7 +70,10 @@ fn raise_for_execution(cluster: &mut Cluster, name: &str) {
 
 fn try_raise_for(cluster: &mut Cluster, execution: ExecutionId, name: &str) -> Reply {
     let event = event::event_raised(cluster.now, name, None);
-    let (target, body) = (Cluster::key("x"), MessageBody::Answer { execution, event });
+    let (target, body) = (
+        Cluster::key("x"),
+        MessageBody::OperationResult { execution, event },
+    );
     let send = Command::Send(Box::new(Message { target, body }));
     cluster.apply(0, send).reply
 }

@@ -271,7 +271,7 @@ fn with_child() -> Cluster {
 fn revive(mut cluster: Cluster) -> ChildOutcome {
     let plan = cluster.plan(ORDER, &reopen()).expect("possible");
     let view = InstanceView::of(&Cluster::key("kid"), cluster.live("kid"));
-    let outcome = plan.children[0].fate(&cluster.view(ORDER), Some(&view));
+    let outcome = plan.children[0].outcome(&cluster.view(ORDER), Some(&view));
     assert_eq!(cluster.rewind_with(ORDER, reopen()), Reply::Done);
     assert_eq!(cluster.activities("kid"), ["Ship"]);
     assert!(kinds(&mut cluster, "kid").contains(&"TaskCompleted"));

@@ -142,7 +142,7 @@ pub(crate) fn message(message: &Message) -> String {
         }
         MessageBody::Lock(request) => lock_request(request),
         MessageBody::Unlock { section, owner } => format!("unlock {section} of {}", caller(owner)),
-        MessageBody::Answer { execution, event } => {
+        MessageBody::OperationResult { execution, event } => {
             format!("answer to {execution}: {}", event_text(&decode(event)))
         }
         MessageBody::LockGranted(section) => format!("granted {}", self::section(section)),

@@ -143,7 +143,7 @@ async fn what_a_worker_gives_back_is_offered_again_and_all_can_be_listed_and_pur
     start(&mut client, "later").await;
     worker.abandon_turn().await;
     let hosted = node.partitions.all_hosted();
-    let delayed = hosted.iter().map(|it| it.diagnostics().figures().timers);
+    let delayed = hosted.iter().map(|it| it.diagnostics().stats().timers);
     assert_eq!(delayed.sum::<u64>(), 1);
     drop(worker);
     let ids: Vec<String> = (1..8).map(|number| number.to_string()).collect();

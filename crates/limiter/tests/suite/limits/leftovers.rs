@@ -11,7 +11,7 @@ const BUSY: WorkerPool = WorkerPool(2);
 const GIVEN_BACK: Work = Work {
     partition: 1,
     need: Need::Start,
-    position: Place::Since(2),
+    position: QueuePosition::Since(2),
     is_given_back: true,
     ..RUN
 };
@@ -20,7 +20,7 @@ const GIVEN_BACK: Work = Work {
 const UNCLAIMED: Work = Work {
     need: Need::Start,
     class: UNWANTED,
-    position: Place::Since(1),
+    position: QueuePosition::Since(1),
     ..RUN
 };
 
@@ -90,7 +90,7 @@ fn a_lane_for_leftovers_gets_a_rate_only_while_no_other_work_waits() {
 fn given_back_items_are_tried_again_oldest_first_whatever_their_priorities() {
     let mut cluster = Cluster::new(limit(Need::Turn, 1), NO_LIMITS);
     let later = Work {
-        position: Place::Since(3),
+        position: QueuePosition::Since(3),
         ..GIVEN_BACK
     };
     cluster.add(20, later.with(Priority::FIRST));
@@ -141,7 +141,7 @@ fn given_back_items_of_another_tenant_do_not_take_the_turn_at_an_expired_permit(
 fn busy_workers_get_permits_beside_older_items_that_are_given_back_or_rejected() {
     for class in [GIVEN_BACK.class, UNWANTED] {
         let mut cluster = Cluster::new(limit(Need::Turn, 10), NO_LIMITS);
-        let position = Place::Since(0);
+        let position = QueuePosition::Since(0);
         let older = Work {
             class,
             position,

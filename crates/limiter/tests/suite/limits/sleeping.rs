@@ -16,7 +16,7 @@ fn set_slot(cluster: &mut Cluster, partition: usize, id: &str, holds: bool) {
         tenant: tenant.into(),
     };
     let gate = &mut cluster.leaders[partition].gate;
-    gate.set_place(&InstanceId::trusted(id), holds.then_some(&account));
+    gate.set_slot(&InstanceId::trusted(id), holds.then_some(&account));
 }
 
 #[test]

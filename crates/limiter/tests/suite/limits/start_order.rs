@@ -6,7 +6,7 @@ const TENANTS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 fn start(tenant: &'static str, since: i64, partition: usize) -> Work {
     Work {
-        position: Place::Since(since),
+        position: QueuePosition::Since(since),
         ..RUN.needing(Need::Start).of(tenant).at(partition)
     }
 }
@@ -21,7 +21,7 @@ fn with_starts(starts: impl IntoIterator<Item = Work>) -> Cluster {
     cluster
 }
 
-fn started(cluster: &Cluster, tenant: &str) -> Vec<Place> {
+fn started(cluster: &Cluster, tenant: &str) -> Vec<QueuePosition> {
     let of_tenant = cluster.handed_out.iter().filter(|it| it.tenant == tenant);
     of_tenant.map(|it| it.position).collect()
 }
@@ -47,7 +47,7 @@ fn each_tenant_keeps_its_order_while_tenants_compete_for_the_room_of_lanes() {
         }
         cluster.end(40);
         for (first, tenant) in (0..).zip(TENANTS) {
-            let expected = Vec::from_iter((first..40).step_by(5).map(Place::Since));
+            let expected = Vec::from_iter((first..40).step_by(5).map(QueuePosition::Since));
             assert_eq!(started(&cluster, tenant), expected, "{classes} classes");
         }
     }
@@ -59,10 +59,10 @@ fn a_start_waits_for_an_older_one_in_a_partition_that_no_stream_has_asked() {
     cluster.leaders[1].is_asked = false;
     cluster.pass(ms(2_000), ms(10));
     assert_eq!(started(&cluster, "a"), []);
-    assert_eq!(started(&cluster, "b"), [Place::Since(3)]);
+    assert_eq!(started(&cluster, "b"), [QueuePosition::Since(3)]);
     cluster.leaders[1].is_asked = true;
     cluster.end(3);
-    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+    assert_eq!(started(&cluster, "a"), [1, 2].map(QueuePosition::Since));
 }
 
 #[test]
@@ -80,7 +80,11 @@ fn a_start_does_not_wait_for_an_older_one_that_its_workers_do_not_take() {
         let mut cluster = with_starts([older, start("a", 2, 0)]);
         cluster.leaders[1].is_asked = false;
         cluster.settle();
-        assert_eq!(started(&cluster, "a"), [Place::Since(2)], "{older:?}");
+        assert_eq!(
+            started(&cluster, "a"),
+            [QueuePosition::Since(2)],
+            "{older:?}"
+        );
     }
 }
 
@@ -97,7 +101,7 @@ fn a_start_stops_waiting_when_the_older_one_is_removed_or_its_partition_is_silen
             cluster.pass(SILENCE_MAX + ms(1_000), ms(100));
         }
         cluster.settle();
-        assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+        assert_eq!(started(&cluster, "a"), [QueuePosition::Since(2)]);
     }
 }
 
@@ -108,7 +112,7 @@ fn a_partition_that_workers_cannot_reach_stops_no_starts_unless_tenants_have_ins
     cluster.add(1, start("a", 1, 1));
     cluster.add(1, start("a", 2, 0));
     cluster.settle();
-    assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+    assert_eq!(started(&cluster, "a"), [QueuePosition::Since(2)]);
 }
 
 /// Returns a cluster that was paused while each partition got a start of the tenant `a`, the last partition the oldest one.
@@ -139,7 +143,10 @@ fn starts_keep_their_order_when_partitions_learn_one_by_one_that_a_pause_has_end
         cluster.pass(ms(100), ms(10));
     }
     cluster.end(4);
-    assert_eq!(started(&cluster, "a"), [1, 2, 3, 4].map(Place::Since));
+    assert_eq!(
+        started(&cluster, "a"),
+        [1, 2, 3, 4].map(QueuePosition::Since)
+    );
 }
 
 #[test]
@@ -150,7 +157,7 @@ fn a_silent_partition_delays_starts_after_a_pause_only_briefly() {
     cluster.pass(ms(900), ms(10));
     assert_eq!(started(&cluster, "a"), []);
     cluster.pass(ms(150), ms(10));
-    assert_eq!(started(&cluster, "a"), [Place::Since(2)]);
+    assert_eq!(started(&cluster, "a"), [QueuePosition::Since(2)]);
 }
 
 #[test]
@@ -175,7 +182,7 @@ fn starts_keep_their_order_while_the_halves_of_a_split_open_their_sessions() {
     cluster.pass(ms(300), ms(10));
     cluster.leaders[PARTITIONS].is_silent = false;
     cluster.end(2);
-    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+    assert_eq!(started(&cluster, "a"), [1, 2].map(QueuePosition::Since));
 }
 
 /// Returns a cluster whose partition 1 has work on disk, and has been asked for the oldest start of the tenant `a`.
@@ -197,7 +204,7 @@ fn a_start_waits_for_an_older_one_on_disk() {
     let mut cluster = with_a_lookup();
     cluster.add(1, start("a", 1, 1));
     cluster.end(1);
-    assert_eq!(started(&cluster, "a"), [1, 2].map(Place::Since));
+    assert_eq!(started(&cluster, "a"), [1, 2].map(QueuePosition::Since));
 }
 
 #[test]

@@ -93,7 +93,7 @@ async fn a_backlog_gives_way_to_the_running_instances_of_other_partitions() {
         for id in ids(&of_running).take(9) {
             of_running.propose(raised(&id)).await.expect("committed");
         }
-        let queued = || [&of_backlog, &of_running].map(|it| it.diagnostics().figures().queued);
+        let queued = || [&of_backlog, &of_running].map(|it| it.diagnostics().stats().queued);
         let mut streams = vec![node.stream(10)];
         claim(&node, &mut streams[0]).await;
         assert_eq!(queued(), [99, 0]);

@@ -343,7 +343,7 @@ async fn the_message_of_an_early_turn_is_committed_although_the_turn_is_held() {
     waiting.node.stall(false);
     completed.await.expect("committed");
     assert_eq!(waiting.next().await, None, "this stream has rejected it");
-    assert_eq!(partition.diagnostics().figures().held, [1, 0, 0]);
+    assert_eq!(partition.diagnostics().stats().held, [1, 0, 0]);
     assert_eq!(waiting.later_events().await, 0);
 
     waiting.stream = waiting.node.stream(1);

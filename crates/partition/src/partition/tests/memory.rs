@@ -252,7 +252,7 @@ async fn the_timers_of_an_execution_leave_memory_when_it_ends() {
             complete_next_turn(&node, actions).await;
         }
         assert_eq!(
-            node.partition().diagnostics().figures().timers,
+            node.partition().diagnostics().stats().timers,
             left,
             "{case}"
         );
@@ -271,7 +271,7 @@ async fn a_start_that_is_postponed_again_and_again_has_one_alarm() {
         }
         node.partition().propose(command).await.expect("committed");
     }
-    assert_eq!(node.partition().diagnostics().figures().timers, 1);
+    assert_eq!(node.partition().diagnostics().stats().timers, 1);
     claim(&node, &mut node.stream(1)).await;
     assert_eq!(node.clock.now().since(first).as_secs(), 300);
 }
@@ -282,7 +282,7 @@ async fn an_entity_has_an_alarm_for_its_expiry_only_while_it_is_empty() {
     let (partition, mut stream) = (node.partition(), node.stream(1));
     let written_alarms = async || {
         partition.checkpoint().await.expect("written");
-        partition.diagnostics().figures().timers
+        partition.diagnostics().stats().timers
     };
     for (request, state, alarms) in [
         ("set", Some("1"), 0),

@@ -162,7 +162,7 @@ impl Peers {
         let freed = Freed {
             slots: [1, 0, 0],
             ended: Vec::new(),
-            unanswered: 0,
+            without_response: 0,
         };
         self.claims
             .on_notice(TWO.node, Notice::Freed([(stream, freed)].into()));

@@ -184,7 +184,7 @@ async fn an_instance_on_disk_is_counted_and_explained_like_one_in_memory() {
         .expect("it exists");
     let work = inspection.work.expect("it has a turn");
     assert_eq!(
-        (work.place, work.since),
+        (work.location, work.since),
         (ItemLocation::Queued, inspection.record.changed_at)
     );
     let load = partition
@@ -236,7 +236,7 @@ async fn written_timers_leave_memory_and_fire_in_time_under_the_next_leader() {
     assert_eq!(
         (
             in_memory(&node).1,
-            node.partition().diagnostics().figures().timers
+            node.partition().diagnostics().stats().timers
         ),
         (0, 300)
     );
@@ -333,17 +333,17 @@ async fn scheduled_starts_that_no_worker_takes_do_not_stay_in_memory() {
     assert_eq!(
         (
             in_memory(&node),
-            node.partition().diagnostics().figures().queued
+            node.partition().diagnostics().stats().queued
         ),
         ((0, 0), 0)
     );
     pass(start.since(node.clock.now()) + SECOND / 10).await;
-    assert_eq!(node.partition().diagnostics().figures().queued, 50);
+    assert_eq!(node.partition().diagnostics().stats().queued, 50);
     checkpoint().await;
     assert_eq!(
         (
             in_memory(&node),
-            node.partition().diagnostics().figures().queued
+            node.partition().diagnostics().stats().queued
         ),
         ((WINDOW, 0), 50)
     );
@@ -475,7 +475,7 @@ async fn a_backlog_gets_the_tenants_and_the_slots_of_a_new_task_queue() {
         let stats = node
             .partition()
             .diagnostics()
-            .task_queue_figures(None)
+            .task_queue_stats(None)
             .expect("it leads");
         assert_eq!(stats.queues[&(HUB, "default".into())].waiting, 98);
         let inspection = node

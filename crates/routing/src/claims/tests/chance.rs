@@ -208,7 +208,7 @@ impl Run {
         let is_served = || {
             let queued: u64 = nodes
                 .iter()
-                .map(|it| it.partition().diagnostics().figures().queued)
+                .map(|it| it.partition().diagnostics().stats().queued)
                 .sum();
             // Each completed turn has scheduled an activity, which no worker accepts.
             queued == self.done.len() as u64

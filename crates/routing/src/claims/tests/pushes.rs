@@ -62,10 +62,7 @@ async fn an_item_goes_back_if_its_slot_was_filled_meanwhile() {
         let turn = next(&mut stream).await;
         world.node(TWO).create("b").await;
         exchange().await;
-        assert_eq!(
-            world.node(TWO).partition().diagnostics().figures().queued,
-            1
-        );
+        assert_eq!(world.node(TWO).partition().diagnostics().stats().queued, 1);
         assert_eq!(world.node(ONE).out(), 1);
         world.node(first).respond_to_turn(&turn).await;
         let items = [next(&mut stream).await, next(&mut stream).await];
@@ -147,7 +144,7 @@ async fn a_stopping_node_returns_an_activity_that_a_closed_stream_had_claimed() 
             .is_err()
     );
     assert_eq!(
-        world.node(TWO).partition().diagnostics().figures().queued,
+        world.node(TWO).partition().diagnostics().stats().queued,
         0,
         "leased"
     );

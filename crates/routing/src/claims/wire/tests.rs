@@ -147,10 +147,10 @@ fn notice() -> impl Strategy<Value = Notice> {
         poll: PollSeq(poll),
     });
     let freed = (any::<ByKind<u32>>(), collection::vec(any::<u64>(), 0..4));
-    let freed = (freed, any::<u32>()).prop_map(|((slots, ended), unanswered)| Freed {
+    let freed = (freed, any::<u32>()).prop_map(|((slots, ended), without_response)| Freed {
         slots,
         ended,
-        unanswered,
+        without_response,
     });
     let freed = collection::btree_map(any::<u64>(), freed, 0..4);
     let pushed = (any::<u64>(), kind(), items(), any::<u32>());

@@ -110,21 +110,21 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
         node: NodeId(node),
         stream,
     });
-    let place = prop_oneof![
+    let location = prop_oneof![
         Just(ItemLocation::Queued),
         any_timestamp().prop_map(ItemLocation::Delayed),
         option::of(holder).prop_map(ItemLocation::Leased),
     ];
     let overlong = option::of(1..u64::MAX);
     (
-        place,
+        location,
         any_timestamp(),
         any::<u32>(),
         any::<bool>(),
         overlong,
     )
         .prop_map(
-            |(place, since, failed_deliveries, parked, overlong_bytes)| ItemStatus {
+            |(location, since, failed_deliveries, parked, overlong_bytes)| ItemStatus {
                 is_taken_over: failed_deliveries % 2 == 1,
                 is_redelivered: failed_deliveries > 0,
                 hold: parked.then(|| longhaul_limiter::Hold {
@@ -146,7 +146,7 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
                         },
                     })
                 }),
-                place,
+                location,
                 since,
                 failed_deliveries,
                 parked,

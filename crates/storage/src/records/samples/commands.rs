@@ -102,7 +102,7 @@ pub(crate) fn computed_commands() -> Vec<(&'static str, Command)> {
             status: Status::Suspended,
             history_bytes: 8,
             dialect: Dialect::Framework,
-            answer: 0xFEDC_BA98_7654_3210,
+            response_id: 0xFEDC_BA98_7654_3210,
             succession,
         }));
         Command::CompleteTurn(turn)
@@ -125,9 +125,9 @@ pub(crate) fn computed_commands() -> Vec<(&'static str, Command)> {
         key: key("@account@a"),
         batch: 4,
         state: StateChange::Set(payload("{\"balance\":4}")),
-        answers: vec![Bytes::new()],
+        responses: vec![Bytes::new()],
         messages: Vec::new(),
-        answer: 0xFEDC_BA98_7654_3210,
+        response_id: 0xFEDC_BA98_7654_3210,
         failures: Failures::default(),
     };
     let failing = CompleteBatch {
@@ -247,18 +247,18 @@ pub(crate) fn management_commands() -> Vec<(&'static str, Command)> {
 /// Returns a command of each kind that concerns entities.
 pub(crate) fn entity_commands() -> Vec<(&'static str, Command)> {
     let key = || key("@account@a");
-    let batch = |state, answers| {
+    let batch = |state, responses| {
         Command::CompleteBatch(Box::new(CompleteBatch {
             key: key(),
             batch: 4,
             state,
-            answers,
+            responses,
             messages: vec![message(MessageBody::Lock(lock_request()))],
-            answer: 0,
+            response_id: 0,
             failures: Failures::default(),
         }))
     };
-    let answers = vec![event("EntityOperationCompleted"), Bytes::new()];
+    let responses = vec![event("EntityOperationCompleted"), Bytes::new()];
     vec![
         (
             "command-signal-entity",
@@ -271,7 +271,7 @@ pub(crate) fn entity_commands() -> Vec<(&'static str, Command)> {
         ),
         (
             "command-batch",
-            batch(StateChange::Set(payload("{\"balance\":4}")), answers),
+            batch(StateChange::Set(payload("{\"balance\":4}")), responses),
         ),
         (
             "command-batch-deleted",

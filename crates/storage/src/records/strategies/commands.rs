@@ -102,11 +102,11 @@ prop_compose! {
 
 prop_compose! {
     fn any_computed()(
-        (status, history_bytes, answer) in (any_status(), any::<u32>(), any::<u64>()),
+        (status, history_bytes, response_id) in (any_status(), any::<u32>(), any::<u64>()),
         dialect in any_dialect(),
         succession in option::of(any_succession()),
     ) -> Box<Computed> {
-        Box::new(Computed { status, history_bytes, dialect, answer, succession })
+        Box::new(Computed { status, history_bytes, dialect, response_id, succession })
     }
 }
 
@@ -176,14 +176,14 @@ fn any_complete_batch() -> impl Strategy<Value = CompleteBatch> {
         any_failures(),
     );
     parts.prop_map(
-        |(key, batch, state, answers, messages, answer, failures)| CompleteBatch {
+        |(key, batch, state, responses, messages, response_id, failures)| CompleteBatch {
             failures,
             key,
             batch,
             state,
-            answers,
+            responses,
             messages,
-            answer,
+            response_id,
         },
     )
 }

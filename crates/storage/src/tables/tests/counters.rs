@@ -179,6 +179,12 @@ fn a_replaced_record_that_cannot_be_read_stops_counts_and_checkpoints() {
     tables.remove_instance(&key(0));
     tables.set_applied(Position { term: 1, index: 10 });
     let location = format!("instance {:?}", key(0));
-    assert_eq!(tables.count(HUBS[0]).expect_err("damaged").place, location);
-    assert_eq!(tables.write_through().expect_err("damaged").place, location);
+    assert_eq!(
+        tables.count(HUBS[0]).expect_err("damaged").location,
+        location
+    );
+    assert_eq!(
+        tables.write_through().expect_err("damaged").location,
+        location
+    );
 }

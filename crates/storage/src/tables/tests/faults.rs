@@ -46,7 +46,7 @@ fn a_damaged_instance_is_named() {
     let row = keys::instance::encode(Kind::Instance, &key(0));
     let (_subject, mut tables) = damaged(|batch| batch.put(&row, b"\x03"));
     let fault = tables.instance(&key(0)).expect_err("damaged");
-    assert_eq!(fault.place, format!("instance {:?}", key(0)));
+    assert_eq!(fault.location, format!("instance {:?}", key(0)));
     assert_eq!(fault.reason, "unknown format version 3");
     assert!(tables.instance_mut(&key(0)).is_err(), "and stays so");
 }
@@ -58,7 +58,7 @@ fn a_damaged_or_missing_run_is_named() {
     let fault = tables
         .history(&key(0), &execution(0), 0)
         .expect_err("damaged");
-    assert!(fault.place.contains("execution-0"), "{fault}");
+    assert!(fault.location.contains("execution-0"), "{fault}");
     let fault = tables
         .history(&key(0), &execution(0), 1)
         .expect_err("missing");
@@ -70,14 +70,14 @@ fn a_damaged_message_is_named() {
     let row = keys::outbox::encode(TARGETS[0], 1);
     let (_subject, mut tables) = damaged(|batch| batch.put(&row, b"\x01"));
     let fault = tables.outbox(TARGETS[0], 0, 1).expect_err("damaged");
-    assert_eq!(fault.place, "outbox 1 1");
+    assert_eq!(fault.location, "outbox 1 1");
 }
 
 #[test]
 fn a_damaged_marker_is_named() {
     let (_subject, mut tables) = damaged(|batch| batch.put(b"l?", b""));
     let fault = tables.active(None, 10).expect_err("damaged");
-    assert_eq!(fault.place, "active marker");
+    assert_eq!(fault.location, "active marker");
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn rows_of_something_else_are_not_opened() {
             .map(|_| ())
             .expect_err("rejected")
     };
-    assert_eq!(open(&rows, state()).place, "partition row");
+    assert_eq!(open(&rows, state()).location, "partition row");
 
     let mut world = World::new(InMemory::new(), usize::MAX);
     world.apply(&Change::Nothing);

@@ -666,7 +666,7 @@ fn an_index_that_contradicts_the_records_is_a_fault() {
         entry(4, Status::Running, 1),
     ] {
         let fault = damage(&right, &wrong).expect_err("nothing of that kind");
-        assert!(fault.place.starts_with("index entry of"), "{fault}");
+        assert!(fault.location.starts_with("index entry of"), "{fault}");
         assert_eq!(
             damage(&wrong, &right).expect("repaired"),
             [key(0).id, key(2).id]

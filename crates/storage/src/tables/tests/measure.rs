@@ -169,7 +169,7 @@ fn measure_checkpoints() {
             .filter(|key| cold.instance(key).expect("read").is_some())
             .count()
     });
-    let estimate = cold.statistics().resident_bytes / INSTANCES as usize;
+    let estimate = cold.statistics().cached_bytes / INSTANCES as usize;
     println!("estimated memory of a loaded instance: {estimate} bytes");
     let absent = InstanceKey::new(HubId(2), InstanceId::trusted("absent"));
     let mut number = 0;

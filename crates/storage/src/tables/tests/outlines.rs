@@ -41,7 +41,7 @@ fn stored() -> PartitionTables {
     let mut tables = PartitionTables::open(rows, state, 0).unwrap();
     (0..10).for_each(|it| tables.put_instance(key(it), ended()));
     tables.write_through().unwrap();
-    assert_eq!(tables.statistics().resident_instances, 0);
+    assert_eq!(tables.statistics().cached_records, 0);
     tables
 }
 

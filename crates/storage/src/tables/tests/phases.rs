@@ -157,9 +157,9 @@ fn ended_instances_are_evicted_before_live_ones() {
     }
     world.write_through();
     let all = world.tables.statistics();
-    assert_eq!(all.resident_instances, 6);
+    assert_eq!(all.cached_records, 6);
 
-    let budget = all.resident_bytes * 3 / 4;
+    let budget = all.cached_bytes * 3 / 4;
     let mut world = World::new(InMemory::new(), budget);
     for key in 0..6 {
         let status = if key % 2 == 0 {
@@ -171,7 +171,7 @@ fn ended_instances_are_evicted_before_live_ones() {
     }
     world.write_through();
     let kept = world.tables.statistics();
-    assert!(kept.resident_bytes <= budget, "{kept:?}");
+    assert!(kept.cached_bytes <= budget, "{kept:?}");
     for live in [0, 2, 4].map(key) {
         assert!(
             world.tables.record_cache.find(&live).is_some(),
@@ -194,11 +194,11 @@ fn what_has_just_ended_leaves_when_memory_is_nearly_full() {
         world
     };
     let all = fill(usize::MAX).tables.statistics();
-    assert_eq!(all.resident_instances, 6);
+    assert_eq!(all.cached_records, 6);
 
-    let mut world = fill(all.resident_bytes);
+    let mut world = fill(all.cached_bytes);
     assert!(world.tables.record_cache.find(&key(5)).is_none());
-    assert_eq!(world.tables.statistics().resident_instances, 5);
+    assert_eq!(world.tables.statistics().cached_records, 5);
     assert!(world.tables.instance(&key(5)).expect("read").is_some());
     world.check();
 }
@@ -214,7 +214,7 @@ fn what_was_used_lately_stays() {
 
     let mut world = World::new(world.subject, usize::MAX);
     assert!(world.tables.instance(&key(0)).expect("read").is_some());
-    let one = world.tables.statistics().resident_bytes;
+    let one = world.tables.statistics().cached_bytes;
     // There is memory for four instances and a part of a fifth. The limit is checked before a load, so the sixth load
     // evicts one.
     let mut world = World::new(world.subject, one * 19 / 4);
@@ -247,8 +247,8 @@ fn only_records_in_use_stay_decoded() {
         world.apply(&Change::Nothing);
         world.write_through();
         let now = world.tables.statistics();
-        assert_eq!(now.resident_instances, 4);
-        let saved = all.resident_bytes - now.resident_bytes;
+        assert_eq!(now.cached_records, 4);
+        let saved = all.cached_bytes - now.cached_bytes;
         assert_eq!(saved, encoded * size_of::<Instance>());
     }
     world.check();
@@ -267,7 +267,7 @@ fn memory_is_bounded_by_what_is_read_too() {
     for number in 0..6 {
         assert!(world.tables.instance(&key(number)).expect("read").is_some());
         assert_eq!(
-            world.tables.statistics().resident_instances,
+            world.tables.statistics().cached_records,
             1,
             "the one just read"
         );

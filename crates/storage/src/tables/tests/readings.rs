@@ -88,10 +88,10 @@ fn what_is_read_takes_no_memory_from_what_is_used() {
         });
     }
     world.write_through();
-    assert_eq!(world.tables.statistics().resident_instances, 0);
+    assert_eq!(world.tables.statistics().cached_records, 0);
     let found = world.tables.read(&key(2)).view().expect("read");
     assert_eq!(found.expect("stored").key, key(2));
-    assert_eq!(world.tables.statistics().resident_instances, 0);
+    assert_eq!(world.tables.statistics().cached_records, 0);
 }
 
 #[test]

@@ -225,7 +225,7 @@ fn a_status_change_writes_no_entries_and_the_digest_notices_wrong_ones() {
         .status = Status::Failed;
     fixture.tables.write_through().unwrap();
     assert_eq!(
-        fixture.tables.state_digest().unwrap_err().place,
+        fixture.tables.state_digest().unwrap_err().location,
         "search index"
     );
 
@@ -236,7 +236,7 @@ fn a_status_change_writes_no_entries_and_the_digest_notices_wrong_ones() {
     batch.put(&entry, &[]);
     fixture.tables.rows().write(batch).unwrap();
     assert_eq!(
-        fixture.tables.state_digest().unwrap_err().place,
+        fixture.tables.state_digest().unwrap_err().location,
         "search index"
     );
 }

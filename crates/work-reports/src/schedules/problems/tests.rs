@@ -81,7 +81,7 @@ fn check(schedule: &Stored) -> Check<'_> {
         schedule,
         hub: "shop",
         now: at(0),
-        patience: Duration::from_secs(60),
+        threshold: Duration::from_secs(60),
     }
 }
 

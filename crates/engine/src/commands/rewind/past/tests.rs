@@ -321,7 +321,7 @@ fn a_plan_names_what_runs_again() {
             .map(|it| FromStep::first(it).into())
             .unwrap_or_default();
         let plan = plan(&subject, &options, crate::FeatureLevel::CURRENT, NOW).ok()?;
-        let activities: Vec<usize> = plan.repeats.iter().map(|it| it.place).collect();
+        let activities: Vec<usize> = plan.repeats.iter().map(|it| it.index).collect();
         let children: Vec<i32> = plan.children.iter().map(|it| it.task_id).collect();
         Some((activities, children, plan.kept))
     };
