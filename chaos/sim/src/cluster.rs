@@ -29,6 +29,7 @@ mod schedules;
 mod simulation;
 mod task_queues;
 mod tenants;
+mod upgrade;
 mod waiting_work;
 
 pub use backups::{loses_objects, run_with_backup, sets_clocks_often};
@@ -40,3 +41,4 @@ pub use schedules::run_with_schedules;
 pub use simulation::{has_trouble, run, run_with_mismatches, run_without_tokens};
 pub use task_queues::{Counted, run_limited};
 pub use tenants::{run_with_tenants, run_with_unordered_tenants};
+pub use upgrade::run_with_old_data;

@@ -214,6 +214,7 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
         worker_protocol: Box::new(move |partitions, payload_limits| {
             let recorder = Arc::new(Recorder::new(&world, process, partitions));
             if !world.plan().alone {
+                world.register(process, partitions);
                 tokio::spawn(watch_replicas(world.clone(), process, partitions.clone()));
             }
             let completions = CompletionContext {

@@ -3,6 +3,7 @@
 mod activities;
 mod batches;
 mod deliveries;
+mod engine_worker;
 mod handler;
 mod mismatches;
 mod recorder;
@@ -32,6 +33,7 @@ use crate::trace_event::{Arrival, AtWorker, TraceEvent, WorkerMishap};
 use crate::world::World;
 
 pub(crate) use deliveries::Deliveries;
+pub(crate) use engine_worker::EngineWorker;
 use handler::Handler;
 pub(crate) use recorder::Recorder;
 pub(crate) use tokenless::WithinPromise;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use longhaul_partition::{Partitions, WeakPartitions};
 use longhaul_replication::Leadership;
 use longhaul_types::{HubId, PartitionId, Timestamp};
 use parking_lot::Mutex;
@@ -48,6 +49,8 @@ struct Inner {
     deliveries: Deliveries,
     export: Mutex<Export>,
     reigns: Mutex<BTreeMap<PartitionId, LeaderTerm>>,
+    /// The replicas of the latest process of each host.
+    partitions: Mutex<BTreeMap<u64, WeakPartitions>>,
 }
 
 /// Identifies a process of a node of a cluster.
@@ -142,6 +145,7 @@ impl World {
             deliveries: Deliveries::default(),
             export: Mutex::default(),
             reigns: Mutex::default(),
+            partitions: Mutex::default(),
         }))
     }
 
@@ -162,6 +166,17 @@ impl World {
     #[must_use]
     pub fn machines(&self) -> Vec<Machine> {
         self.0.machines.lock().clone()
+    }
+
+    /// Records the partitions of a process that starts.
+    pub(crate) fn register(&self, process: ProcessId, partitions: &Partitions) {
+        let mut all = self.0.partitions.lock();
+        all.insert(process.node, partitions.downgrade());
+    }
+
+    /// Returns the partitions of a host's process, even if it is still starting.
+    pub(crate) fn partitions_of(&self, host: u64) -> Option<Partitions> {
+        self.0.partitions.lock().get(&host)?.upgrade()
     }
 
     /// Records which process leads a partition, as that process sees it.

@@ -191,6 +191,11 @@ impl Nemesis {
 
     fn isolate(&mut self, simulation: &mut Simulation) {
         let node = self.node(simulation);
+        self.isolate_node(simulation, node);
+    }
+
+    /// Cuts a node off from all others for a while.
+    pub(super) fn isolate_node(&mut self, simulation: &mut Simulation, node: HostId) {
         let others = simulation.hosts.iter().map(|host| host.id);
         let ways = others
             .filter(|other| *other != node)

@@ -8,6 +8,7 @@ use longhaul_limiter::Definition;
 use super::backups::BackupPlan;
 use super::long_plan::LongPlan;
 use super::network::HostId;
+use super::upgrade::UpgradePlan;
 use crate::plan::Plan;
 use crate::rng::Rng;
 use crate::workers::WorkerPlan;
@@ -100,6 +101,8 @@ pub(crate) struct ClusterPlan {
     pub(crate) long: Option<LongPlan>,
     /// The continuous backup.
     pub(crate) backup: Option<BackupPlan>,
+    /// The data of an old release that replaces the empty partitions.
+    pub(crate) upgrade: Option<UpgradePlan>,
     /// Whether the faults begin while the cluster forms.
     pub(crate) troubled_from_the_start: bool,
     /// How long faults are injected.
@@ -159,6 +162,7 @@ impl ClusterPlan {
             task_queues: BTreeMap::new(),
             long: None,
             backup: None,
+            upgrade: None,
         };
         if plan.zones > 0 && rng.percent(70) {
             plan.troubles.push(Trouble::Zone);

@@ -145,7 +145,7 @@ impl Simulation {
     }
 
     /// Returns whether all planned replicas exist and have applied the same number of entries.
-    fn replicas_are_level(&self) -> bool {
+    pub(super) fn replicas_are_level(&self) -> bool {
         self.partitions().iter().all(|id| {
             let replicas = self.replicas_of(*id);
             let level = replicas.windows(2).all(|pair| pair[0].1 == pair[1].1);

@@ -17,6 +17,7 @@ use super::operator::Operator;
 use super::plan::{ClusterPlan, Trouble};
 use super::process::Process;
 use super::queue_settings::QueueSettings;
+use super::upgrade::Ambush;
 use super::waiting_work::WaitingWork;
 use crate::Outcome;
 use crate::clients::Client;
@@ -39,7 +40,7 @@ pub(super) const QUIET_TICK: Duration = Duration::from_millis(40);
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
 /// Time in which a cluster must form.
-const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a node may be paused before its clients leave it.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(400);
@@ -198,10 +199,16 @@ impl Simulation {
             let text = "not all nodes have started, although there were no faults".to_owned();
             self.world.broken("the cluster forms", text);
         }
+        if let Some(upgrade) = self.plan.upgrade {
+            self.install_old_data(upgrade);
+        }
         self.create_task_queues();
         match self.plan.long.clone() {
             Some(long) => self.inject_long_fault(&long),
             None => self.inject_short_faults(),
+        }
+        if let Some(upgrade) = self.plan.upgrade {
+            self.check_upgrade(upgrade);
         }
         let states = self.come_to_rest();
         self.check_backup();
@@ -212,9 +219,13 @@ impl Simulation {
         self.origin = Some(self.now);
         let ends = self.now + self.plan.troubled;
         let mut troubles = Nemesis::new(&self.plan, self.now, &mut self.rng);
+        let mut ambush = self.plan.upgrade.map(|_| Ambush::new(self.plan.seed));
         while self.now < ends && self.world.violation().is_none() {
             self.step();
             troubles.happen(self);
+            if let Some(ambush) = &mut ambush {
+                ambush.happen(self, &mut troubles);
+            }
         }
         troubles.end(self);
     }

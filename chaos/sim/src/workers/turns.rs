@@ -130,7 +130,7 @@ fn in_two_parts(mut last: OrchestratorResponse) -> Vec<Call> {
 }
 
 /// Returns the event of a turn's completion, which the invariant of critical sections needs.
-fn answered(item: &Item, actions: &[OrchestratorAction]) -> TraceEvent {
+pub(super) fn answered(item: &Item, actions: &[OrchestratorAction]) -> TraceEvent {
     let (mut locks, mut unlocks) = (vec![], vec![]);
     let mut ends = false;
     for action in actions {

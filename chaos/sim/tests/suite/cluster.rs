@@ -19,6 +19,12 @@ const TOKENLESS_SHARE: u64 = 5;
 /// One in this many seeds also runs with code mismatches. It shares no factor with the variants of a plan.
 const MISMATCH_SHARE: u64 = 7;
 
+/// One in this many seeds also runs on the data of an old release. It shares no factor with the variants of a plan.
+const UPGRADE_SHARE: u64 = 7;
+
+/// Seeds that upgrade each old level, and together cause everything in [`MUST_HAPPEN_IN_UPGRADES`].
+const UPGRADES: std::ops::Range<u64> = 0..6;
+
 /// Seeds that have found a bug, and the bug. A seed may mean another run since, because the plans have changed.
 const REMEMBERED: [u64; 6] = [
     57, // A lost replica was never replaced, because another replica of its partition was to move first.
@@ -84,6 +90,26 @@ const MUST_HAPPEN: [&str; 45] = [
     "query answered",
     "page exported",
     "survived",
+];
+
+/// The same for runs on old data.
+const MUST_HAPPEN_IN_UPGRADES: [&str; 16] = [
+    "upgraded from 0.2",
+    "upgraded from 0.3",
+    "upgraded from 0.4",
+    "upgraded while idle",
+    "old turn waits",
+    "old activity waits",
+    "old timer waits",
+    "old event waits",
+    "old operation waits",
+    "old operation is scheduled",
+    "old entries to apply",
+    "old entries to replicate",
+    "leader crashed during the raise",
+    "leader isolated during the raise",
+    "crashed while indexing",
+    "isolated while indexing",
 ];
 
 #[test]
@@ -178,6 +204,28 @@ fn every_promise_is_kept_with_code_mismatches() {
         &seeds,
         SEEDS / MISMATCH_SHARE,
         &must_happen,
+    );
+}
+
+#[test]
+fn every_promise_is_kept_on_old_data() {
+    let mut seeds = seeds();
+    seeds.retain(|seed| seed % UPGRADE_SHARE == 6 || chosen_seed().is_some());
+    expect_kept(
+        cluster::run_with_old_data,
+        &seeds,
+        SEEDS / UPGRADE_SHARE,
+        &MUST_HAPPEN_IN_UPGRADES,
+    );
+}
+
+#[test]
+fn data_of_each_old_release_is_upgraded_despite_faults() {
+    expect_kept(
+        cluster::run_with_old_data,
+        &Vec::from_iter(UPGRADES),
+        0,
+        &MUST_HAPPEN_IN_UPGRADES,
     );
 }
 
