@@ -291,8 +291,8 @@ impl Client {
     async fn until_done(&mut self, request: Request, progress: &mut Progress) {
         while !progress.closed {
             // An attempt without a response may have ended the instance.
-            let answer = self.call(request.clone()).await;
-            progress.closed = matches!(answer, ClientResponse::Done | ClientResponse::Ended);
+            let response = self.call(request.clone()).await;
+            progress.closed = matches!(response, ClientResponse::Done | ClientResponse::Ended);
             self.save(progress);
             if !progress.closed {
                 self.pause(50, 500).await;
@@ -333,20 +333,20 @@ impl Client {
         let sent = sabotage::altered(sabotage, request.clone(), call);
         let sending = calls::send(self.frontend.stub(), sent, reuse);
         let is_signal = matches!(request, Request::Signal { due: None, .. });
-        let answer = match sabotage {
-            Sabotage::EarlyAnswer => {
+        let response = match sabotage {
+            Sabotage::EarlyResponse => {
                 tokio::spawn(sending);
                 ClientResponse::Done
             }
             Sabotage::LostSignal if is_signal && self.rng.percent(30) => ClientResponse::Done,
             _ => sending.await,
         };
-        self.world.note(TraceEvent::Answered {
+        self.world.note(TraceEvent::Responded {
             call,
             request,
-            answer,
+            response,
         });
-        answer
+        response
     }
 
     /// Reads the instance and its history.

@@ -100,7 +100,7 @@ pub enum What {
     /// An operation on an entity was requested. In a batch: an operation to be run.
     Operation(Operation),
     /// An operation has completed or failed.
-    OperationAnswered {
+    OperationEnded {
         /// Id of the request.
         request: String,
         /// The result; `None` if it failed.
@@ -257,11 +257,11 @@ fn what(event: EventType) -> What {
             target: it.target_instance_id.unwrap_or_default(),
             caller: Some(it.parent_instance_id.unwrap_or_default()),
         }),
-        EventType::EntityOperationCompleted(it) => What::OperationAnswered {
+        EventType::EntityOperationCompleted(it) => What::OperationEnded {
             request: it.request_id,
             result: Some(it.output.unwrap_or_default()),
         },
-        EventType::EntityOperationFailed(it) => What::OperationAnswered {
+        EventType::EntityOperationFailed(it) => What::OperationEnded {
             request: it.request_id,
             result: None,
         },

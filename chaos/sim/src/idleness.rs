@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// a fraction of this time.
 const LOOKS_MAX: u32 = 20;
 
-/// Returns whether a leader has an item in any state. Its figures and its streams do not count those that are delayed, are held, have
+/// Returns whether a leader has an item in any state. Its stats and its streams do not count those that are delayed, are held, have
 /// a permit, or are on their way to another node.
 pub(crate) fn has_work(partition: &Partition) -> bool {
     let backlog = partition.diagnostics().backlog(None).unwrap_or_default();

@@ -90,7 +90,7 @@ pub(crate) fn config(plan: &Plan) -> Config {
     config.wal.cache_size = bytes(plan.cache_bytes);
     config.storage.checkpoint_interval = plan.checkpoint_interval;
     config.storage.instance_memory =
-        bytes((plan.cache_bytes_max as u64).saturating_mul(plan.partitions.into()));
+        bytes((plan.record_cache_bytes as u64).saturating_mul(plan.partitions.into()));
     config.work_items.early_turns = plan.early_turns;
     config.work_items.orchestration_lease_max = Duration::from_secs(30);
     config.work_items.entity_lease_max = Duration::from_secs(30);

@@ -85,7 +85,7 @@ enum End {
 ///
 /// # Errors
 /// If the history does not belong to this orchestration.
-pub fn answer(history: &[Entry]) -> Result<Vec<OrchestratorAction>, String> {
+pub fn decide(history: &[Entry]) -> Result<Vec<OrchestratorAction>, String> {
     let mut replay = Replay::of(history);
     let (instance, input) = history
         .iter()

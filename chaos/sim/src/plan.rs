@@ -38,7 +38,7 @@ pub struct Plan {
     /// Bytes of log after which storage is made durable.
     pub durable_checkpoint_bytes: u64,
     /// Bytes of instances kept in memory.
-    pub cache_bytes_max: usize,
+    pub record_cache_bytes: usize,
     /// Maximum number of log entries in flight.
     pub entries_in_flight_max: usize,
     /// Maximum number of commands in a log entry.
@@ -69,7 +69,7 @@ pub struct Plan {
     pub hosted_interval: Duration,
     /// Whether turns are handed out before their messages are committed.
     pub early_turns: bool,
-    /// Whether that is done although their answers may become stale.
+    /// Whether that is done although their completions may become stale.
     pub risks_stale_early_turns: bool,
     /// Number of instances that a new leader reads at a time.
     pub rebuild_page: usize,
@@ -301,7 +301,7 @@ impl Plan {
                 Duration::from_secs(1),
             ]),
             durable_checkpoint_bytes: rng.pick(&[2 << 10, 16 << 10, 1 << 20]),
-            cache_bytes_max: rng.pick(&[0, 4 << 10, 1 << 20]),
+            record_cache_bytes: rng.pick(&[0, 4 << 10, 1 << 20]),
             entries_in_flight_max: rng.pick(&[1, 2, 16]),
             entry_commands_max: rng.pick(&[1, 4, 512]),
             queue_bytes_max: rng.pick(&[600, 64 << 20, 64 << 20]),

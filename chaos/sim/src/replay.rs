@@ -31,7 +31,7 @@ pub(crate) struct Replay {
     asked: BTreeMap<i32, What>,
     results: BTreeMap<i32, Option<String>>,
     /// Results of operations on entities, by request id.
-    answers: BTreeMap<String, Option<String>>,
+    entity_results: BTreeMap<String, Option<String>>,
     events: VecDeque<(String, Bytes)>,
     pub(crate) suspended: bool,
     pub(crate) terminated: Option<String>,
@@ -51,7 +51,7 @@ impl Replay {
             now: Timestamp::EPOCH,
             asked: BTreeMap::new(),
             results: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            entity_results: BTreeMap::new(),
             events: VecDeque::new(),
             suspended: false,
             terminated: None,
@@ -80,10 +80,12 @@ impl Replay {
                 self.generation = format!("{instance} {input} {}", entry.at);
                 self.instance.clone_from(instance);
             }
-            What::OperationAnswered { request, result } => {
-                self.answers.insert(request.clone(), result.clone());
+            What::OperationEnded { request, result } => {
+                self.entity_results.insert(request.clone(), result.clone());
             }
-            What::LockGranted { section } => drop(self.answers.insert(section.clone(), None)),
+            What::LockGranted { section } => {
+                drop(self.entity_results.insert(section.clone(), None))
+            }
             What::TaskEnded { task, result } | What::ChildEnded { task, result } => {
                 self.results.insert(*task, result.clone());
             }

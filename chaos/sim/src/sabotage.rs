@@ -41,7 +41,7 @@ pub enum Sabotage {
     /// The source of randomness returns the same bytes every time.
     StuckRandomness,
     /// Clients get an acknowledgement when a command is proposed, not when it is committed.
-    EarlyAnswer,
+    EarlyResponse,
     /// An activity runs as soon as a worker has decided it, and not when the turn is committed.
     EarlyActivity,
     /// The result of an activity is acknowledged and dropped.
@@ -49,7 +49,7 @@ pub enum Sabotage {
     /// A worker's completion of a batch is acknowledged and dropped.
     LostBatch,
     /// Callers of an entity get another result than the one that the worker computed.
-    WrongAnswer,
+    WrongResult,
     /// The store sometimes keeps an older record of an entity.
     StaleEntities,
     /// The index of waiting work lacks some alarms.
@@ -82,15 +82,15 @@ pub enum Sabotage {
     HastyRetention,
     /// A completion is accepted for another lease of the same instance than its own.
     AnyToken,
-    /// An answer without a token counts for any turn of its instance that is leased.
-    UnconfirmedAnswer,
+    /// A completion without a token counts for any turn of its instance that is leased.
+    UnconfirmedCompletion,
     /// A result without a token is recognised by the task id of its activity alone.
     NoTaskAliases,
     /// Reads use a replica that does not lead.
     LocalRead,
     /// Only the first action of a turn is committed.
     TornTurn,
-    /// The answer to an early turn is applied although the inbox begins with another message.
+    /// The completion of an early turn is applied although the inbox begins with another message.
     UncheckedEarlyTurn,
     /// Messages between partitions are delivered twice, under new numbers.
     SentAgain,

@@ -120,7 +120,7 @@ impl Simulation {
             6_000
         };
         let until = self.rng.millis(1, longest);
-        let fate = match self.rng.below(10) {
+        let planned_end = match self.rng.below(10) {
             0..3 => PlannedEnd::DiskStops(self.rng.below(500)),
             3 => PlannedEnd::SyncFails(self.rng.between(1, 60)),
             4 => PlannedEnd::Ends(Ending::Stopped),
@@ -128,7 +128,7 @@ impl Simulation {
             _ => PlannedEnd::Ends(Ending::PowerLost),
         };
         let life = Life::begin(self);
-        let ending = panics::block_on(&life.runtime, life.live_until(until, fate));
+        let ending = panics::block_on(&life.runtime, life.live_until(until, planned_end));
         self.leave(life, ending.unwrap_or(Ending::Killed));
     }
 
@@ -226,15 +226,15 @@ impl Life {
         }
     }
 
-    async fn live_until(&self, until: Duration, fate: PlannedEnd) -> Ending {
+    async fn live_until(&self, until: Duration, planned_end: PlannedEnd) -> Ending {
         let world = &self.world;
         world.clock().boot(self.down);
-        match fate {
+        match planned_end {
             PlannedEnd::DiskStops(after) => world.disk().files.halt_after(after),
             PlannedEnd::SyncFails(nth) => world.disk().files.fail_sync(nth),
             PlannedEnd::Ends(_) => self.fill_the_disk(),
         }
-        let excused = fate.is_a_broken_disk();
+        let excused = planned_end.is_a_broken_disk();
         let living = async {
             let node = self.start().await?;
             self.populate(&node);
@@ -243,7 +243,7 @@ impl Life {
             stopping.map_err(|_| "it does not stop".to_owned())
         };
         let dies = async {
-            match fate {
+            match planned_end {
                 PlannedEnd::Ends(Ending::Stopped) => std::future::pending().await,
                 _ => tokio::time::sleep(until).await,
             }
@@ -253,7 +253,7 @@ impl Life {
             biased;
             () = world.until_broken() => {}
             reason = self.faults.first() => world.note(TraceEvent::Fault { reason, excused }),
-            () = dies => if let PlannedEnd::Ends(as_planned) = fate {
+            () = dies => if let PlannedEnd::Ends(as_planned) = planned_end {
                 ending = as_planned;
             },
             lived = living => match lived {
@@ -416,9 +416,9 @@ fn rest(node: &Node) -> TraceEvent {
     let mut queued = 0;
     let mut outboxes = 0;
     for partition in node.partitions().all_hosted() {
-        let figures = partition.diagnostics().stats();
-        queued += figures.queued;
-        outboxes += figures.outboxes;
+        let stats = partition.diagnostics().stats();
+        queued += stats.queued;
+        outboxes += stats.outboxes;
     }
     TraceEvent::Rest {
         queued,
@@ -429,8 +429,8 @@ fn rest(node: &Node) -> TraceEvent {
 
 fn is_at_rest(node: &Node) -> bool {
     let quiet = node.partitions().all_hosted().iter().all(|partition| {
-        let figures = partition.diagnostics().stats();
-        figures.queued == 0 && figures.outboxes == 0 && !idleness::has_work(partition)
+        let stats = partition.diagnostics().stats();
+        stats.queued == 0 && stats.outboxes == 0 && !idleness::has_work(partition)
     });
     quiet && node.partitions().worker_streams().out() == 0
 }

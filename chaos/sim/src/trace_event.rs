@@ -110,13 +110,13 @@ pub enum TraceEvent {
         request: Request,
     },
     /// A client gets a response.
-    Answered {
+    Responded {
         /// Number of the call.
         call: u64,
         /// The request.
         request: Request,
         /// The response.
-        answer: ClientResponse,
+        response: ClientResponse,
     },
     /// A client reads an instance.
     Seen {
@@ -161,7 +161,7 @@ pub enum TraceEvent {
         past: usize,
     },
     /// A worker sends the completion of a turn.
-    TurnAnswered {
+    TurnDone {
         /// The instance.
         instance: String,
         /// The execution.
@@ -222,7 +222,7 @@ pub enum TraceEvent {
         found: Vec<Found>,
     },
     /// A query has ended.
-    QueryAnswered {
+    QueryEnded {
         /// Number of the query.
         query: u64,
         /// Whether it read everything.
@@ -419,9 +419,9 @@ pub enum WorkerMishap {
     Mismatch,
     /// It gives back an item that it never runs.
     Rejected,
-    /// It does nothing for longer than the patience for turns.
+    /// It does nothing for longer than the timeout for turns.
     Frozen,
-    /// Its answer without a token does not count until another one confirms it.
+    /// Its completion without a token does not count until another one confirms it.
     Unconfirmed,
     /// It drops an item without a response.
     Forgotten,
@@ -429,7 +429,7 @@ pub enum WorkerMishap {
     Repeated,
     /// Its completion arrives after the lease has ended.
     Stale,
-    /// It answers an early turn, but another message was committed first.
+    /// It completes an early turn, but another message was committed first.
     EarlyTurnDropped,
     /// Its completion has no known outcome.
     NoOutcome,

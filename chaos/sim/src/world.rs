@@ -283,7 +283,7 @@ impl World {
         if matches!(
             moment,
             TraceEvent::TurnOut { .. }
-                | TraceEvent::TurnAnswered { .. }
+                | TraceEvent::TurnDone { .. }
                 | TraceEvent::TurnTaken { .. }
                 | TraceEvent::BatchOut { .. }
                 | TraceEvent::BatchTaken { .. }
@@ -450,9 +450,9 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::WorkerMishap(WorkerMishap::StreamLost) => "stream lost",
         TraceEvent::WorkerMishap(WorkerMishap::Abandoned) => "item abandoned",
         TraceEvent::WorkerMishap(WorkerMishap::Mismatch) => "code mismatch",
-        TraceEvent::WorkerMishap(WorkerMishap::Rejected) => "item refused for good",
+        TraceEvent::WorkerMishap(WorkerMishap::Rejected) => "item rejected for good",
         TraceEvent::WorkerMishap(WorkerMishap::Frozen) => "worker frozen",
-        TraceEvent::WorkerMishap(WorkerMishap::Unconfirmed) => "answer unconfirmed",
+        TraceEvent::WorkerMishap(WorkerMishap::Unconfirmed) => "completion unconfirmed",
         TraceEvent::TaskQueue { definitions, .. } => match &definitions[..] {
             [.., old, new] if old.pause.is_some() && new.pause.is_none() => "task queue resumed",
             [.., old, new] if old.limits != new.limits => "limit changed",
@@ -463,21 +463,21 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
         TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == SCHEDULED => "schedule run",
         TraceEvent::AtWorker(AtWorker::Gets(it)) if it.name == MAIL => "large item",
         TraceEvent::WorkerMishap(WorkerMishap::Forgotten) => "item forgotten",
-        TraceEvent::WorkerMishap(WorkerMishap::Repeated) => "answer repeated",
-        TraceEvent::WorkerMishap(WorkerMishap::Stale) => "answer stale",
-        TraceEvent::WorkerMishap(WorkerMishap::NoOutcome) => "answer without outcome",
-        TraceEvent::Answered {
-            answer: ClientResponse::Unknown,
+        TraceEvent::WorkerMishap(WorkerMishap::Repeated) => "completion repeated",
+        TraceEvent::WorkerMishap(WorkerMishap::Stale) => "completion stale",
+        TraceEvent::WorkerMishap(WorkerMishap::NoOutcome) => "completion without outcome",
+        TraceEvent::Responded {
+            response: ClientResponse::Unknown,
             ..
         } => "call without outcome",
-        TraceEvent::Answered {
-            answer: ClientResponse::NotDone,
+        TraceEvent::Responded {
+            response: ClientResponse::NotDone,
             ..
-        } => "call refused",
-        TraceEvent::Answered {
-            answer: ClientResponse::Exists,
+        } => "call rejected",
+        TraceEvent::Responded {
+            response: ClientResponse::Exists,
             ..
-        } => "start refused",
+        } => "start rejected",
         TraceEvent::Survived { .. } => "survived",
         TraceEvent::TurnOut { .. } => TURN_OUT,
         TraceEvent::ActivityOut { .. } => ACTIVITY_OUT,
@@ -505,15 +505,15 @@ fn coverage(moment: &TraceEvent) -> Option<&'static str> {
                 }),
             ..
         } => "operation waits for a lock",
-        TraceEvent::QueryAnswered { complete: true, .. } => "query answered",
+        TraceEvent::QueryEnded { complete: true, .. } => "query ended",
         TraceEvent::Aged { deleted: 1.., .. } => "instance aged",
         TraceEvent::Asked {
             request: Request::Signal { again: true, .. },
             ..
         } => "signal repeated",
-        TraceEvent::Answered {
+        TraceEvent::Responded {
             request,
-            answer: ClientResponse::Done,
+            response: ClientResponse::Done,
             ..
         } => match request {
             Request::Signal { due: Some(_), .. } => "signal delayed",

@@ -61,7 +61,7 @@ pub(super) async fn read(world: &World, frontend: &Frontend, wanted: Wanted, rng
     if let Ok(found) = found {
         world.note(TraceEvent::PagesRead { query, found });
     }
-    world.note(TraceEvent::QueryAnswered { query, complete });
+    world.note(TraceEvent::QueryEnded { query, complete });
 }
 
 struct Pages<'a> {

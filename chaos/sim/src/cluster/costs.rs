@@ -121,7 +121,7 @@ fn formed(nodes: u16, worker: WorkerPlan, seed: u64) -> Simulation {
         cache_bytes: 1 << 20,
         checkpoint_interval: usual.checkpoint_interval,
         durable_checkpoint_bytes: usual.durable_checkpoint_bytes,
-        cache_bytes_max: 1 << 20,
+        record_cache_bytes: 1 << 20,
         entries_in_flight_max: usual.entries_in_flight_max,
         entry_commands_max: usual.entry_commands_max,
         queue_bytes_max: usual.queue_bytes_max,

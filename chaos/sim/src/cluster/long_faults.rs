@@ -16,7 +16,7 @@ use crate::rng::Rng;
 use crate::sabotage::Sabotage;
 use crate::trace_event::{Ending, InjectedFault, TraceEvent};
 
-/// Time in which the leaders must be in their places before the work begins.
+/// Time in which the leaders must be on their planned nodes before the work begins.
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// For how long [`LongFault::Changes`] changes task queues several times in a second. After that, each change lasts.

@@ -32,14 +32,14 @@ const QUIET: Duration = Duration::from_secs(16);
 /// The same after a frozen worker goes on, whose stream may stay stalled.
 const QUIET_AFTER_THAW: Duration = Duration::from_secs(50);
 
-/// A fault that lasts for minutes, or for longer than a patience. Those of machines strike the node of the first worker.
+/// A fault that lasts for minutes, or for longer than a timeout. Those of machines strike the node of the first worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LongFault {
     /// Two nodes are cut off from each other.
     Cut,
     /// Syncs take about a second, while partitions split.
     SlowDisk,
-    /// The first worker does nothing for longer than the patience for turns.
+    /// The first worker does nothing for longer than the timeout for turns.
     FrozenWorker,
     /// Task queues are changed, paused and resumed.
     Changes,

@@ -44,7 +44,7 @@ const FRAMES_ON_THE_WAY: usize = 32;
 /// Counts frames by the class of their link.
 pub(super) const FRAMES: &str = "simulated_frames_total";
 
-/// A place in the network, with a name and an address. Numbered from 1.
+/// A location in the network, with a name and an address. Numbered from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HostId(pub(crate) u64);
 
@@ -53,7 +53,7 @@ impl HostId {
         format!("host-{}", self.0)
     }
 
-    /// Returns its place in the list of hosts.
+    /// Returns its index in the list of hosts.
     pub(crate) fn index(self) -> usize {
         usize::try_from(self.0 - 1).expect("few hosts")
     }
@@ -316,7 +316,7 @@ impl Net {
     where
         F: Future<Output = Result<T, CallFailure>> + Send + 'static,
     {
-        let lost = || CallFailure::Unreachable("no answer".to_owned());
+        let lost = || CallFailure::Unreachable("no response".to_owned());
         let mut rng = self.rng_of_next(ends.0, ends.1, Class::Control);
         let timeout = rng.millis(300, 2_000);
         if !self.connect(ends, &mut rng, timeout).await {
@@ -347,7 +347,7 @@ impl Net {
         let mut rng = self.rng_of_next(from, to, class);
         let timeout = rng.millis(300, 2_000);
         if !self.connect((from, to), &mut rng, timeout).await {
-            return Err(unreachable("no answer"));
+            return Err(unreachable("no response"));
         }
         let acceptor = self.0.state.lock().acceptors.get(&(to, class)).cloned();
         let acceptor = acceptor.filter(|(it, _)| (it.cluster, it.node) == (caller.cluster, target));

@@ -102,7 +102,7 @@ struct SimLinks {
     port: SimPeerPort,
     identity: Identity,
     addresses: AddressBook,
-    /// Answers formation calls for as long as there are links.
+    /// Responds to formation calls for as long as there are links.
     _handler: Arc<FormationHandler>,
 }
 

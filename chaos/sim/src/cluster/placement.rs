@@ -24,7 +24,7 @@ impl Simulation {
     /// Checks the running nodes, their groups and their catalogs.
     ///
     /// # Errors
-    /// The first thing that is not in its place.
+    /// The first thing that is not where it belongs.
     pub(super) fn check_placement(&self) -> Result<(), String> {
         let running: Vec<_> = self.processes().collect();
         let nodes: BTreeMap<NodeId, HostId> = running

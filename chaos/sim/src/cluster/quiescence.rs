@@ -66,10 +66,15 @@ impl Simulation {
             self.world.broken(placement::PROMISE, text);
         }
         if !self.until(timeout, Self::is_at_rest) && self.world.violation().is_none() {
-            let (open, rest, places) = (self.stories.open(&self.world), self.rest(), self.places());
+            let (open, rest, locations) = (
+                self.stories.open(&self.world),
+                self.rest(),
+                self.locations(),
+            );
             let placement = self.check_placement();
-            let text =
-                format!("{rest:?}, {places}, {placement:?}, stories that have not ended: {open:?}");
+            let text = format!(
+                "{rest:?}, {locations}, {placement:?}, stories that have not ended: {open:?}"
+            );
             self.world.broken("everything comes to rest", text);
         }
     }
@@ -132,9 +137,9 @@ impl Simulation {
         for (_, process) in self.processes() {
             out += process.partitions().worker_streams().out();
             for partition in process.partitions().all_hosted() {
-                let figures = partition.diagnostics().stats();
-                queued += figures.queued;
-                outboxes += figures.outboxes;
+                let stats = partition.diagnostics().stats();
+                queued += stats.queued;
+                outboxes += stats.outboxes;
             }
         }
         TraceEvent::Rest {
@@ -154,16 +159,16 @@ impl Simulation {
     }
 
     /// Describes where the replicas of every partition are, for an error text.
-    fn places(&self) -> String {
-        let place = |id: PartitionId| {
+    fn locations(&self) -> String {
+        let locate = |id: PartitionId| {
             let leader = self.leader_of(id).map(|(number, _)| self.hosts[number].id);
             let replicas = self.replicas_of(id).into_iter();
             let replicas: BTreeMap<u64, u64> =
                 replicas.map(|(node, applied, _)| (node, applied)).collect();
             format!("partition {id}: led by {leader:?}, applied by node {replicas:?}")
         };
-        let places: Vec<String> = self.partitions().into_iter().map(place).collect();
-        places.join(", ")
+        let locations: Vec<String> = self.partitions().into_iter().map(locate).collect();
+        locations.join(", ")
     }
 
     /// Returns the replicas of a partition, each with its node and its last applied index.

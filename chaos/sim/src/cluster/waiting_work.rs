@@ -8,7 +8,7 @@ use crate::trace_event::{TraceEvent, Waiting};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// The last answer.
+/// The last observation.
 #[derive(Default)]
 pub(super) struct WaitingWork {
     next: Duration,

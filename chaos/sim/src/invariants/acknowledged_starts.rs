@@ -49,29 +49,29 @@ impl AcknowledgedStarts {
         self.inputs.insert(execution.to_owned(), input.to_owned());
     }
 
-    fn purged(&mut self, instance: &str, answer: ClientResponse) {
+    fn purged(&mut self, instance: &str, response: ClientResponse) {
         let Some(starts) = self.instances.get_mut(instance) else {
             return;
         };
-        if matches!(answer, ClientResponse::Done | ClientResponse::NotFound) {
+        if matches!(response, ClientResponse::Done | ClientResponse::NotFound) {
             let still_open = |execution: &String| starts.open.get(execution) > Some(&0);
             starts.possible.retain(still_open);
         }
     }
 
-    fn answered(
+    fn responded(
         &mut self,
         instance: &str,
         execution: &str,
-        answer: ClientResponse,
+        response: ClientResponse,
     ) -> Result<(), String> {
         let starts = self.instances.entry(instance.to_owned()).or_default();
-        let sure = answer != ClientResponse::Unknown;
+        let sure = response != ClientResponse::Unknown;
         if sure && let Some(open) = starts.open.get_mut(execution) {
             *open -= 1;
         }
         let open = starts.open.get(execution).is_some_and(|it| *it > 0);
-        match answer {
+        match response {
             ClientResponse::Done => {
                 starts.acknowledged = true;
                 starts.purged = false;
@@ -83,7 +83,7 @@ impl AcknowledgedStarts {
             }
             ClientResponse::Exists if starts.open.len() == 1 => {
                 return Err(format!(
-                    "a start of {instance} was refused as a conflict, but only {execution} was ever started"
+                    "a start of {instance} was rejected as a conflict, but only {execution} was ever started"
                 ));
             }
             ClientResponse::NotDone | ClientResponse::Exists if !open => {
@@ -109,7 +109,7 @@ impl AcknowledgedStarts {
     fn seen(&mut self, instance: &str, view: &View) -> Result<(), String> {
         if self.rejected.contains(&view.execution) {
             return Err(format!(
-                "{instance} is execution {}, whose start was refused",
+                "{instance} is execution {}, whose start was rejected",
                 view.execution
             ));
         }
@@ -177,19 +177,19 @@ impl Invariant for AcknowledgedStarts {
                 self.asked(request);
                 Ok(())
             }
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 request: Request::Purge { instance },
-                answer,
+                response,
                 ..
             } => {
-                self.purged(instance, *answer);
+                self.purged(instance, *response);
                 Ok(())
             }
-            TraceEvent::Answered {
-                request, answer, ..
+            TraceEvent::Responded {
+                request, response, ..
             } if started(request).is_some() => {
                 let (instance, execution, _) = started(request).expect("just seen");
-                self.answered(instance, execution, *answer)
+                self.responded(instance, execution, *response)
             }
             TraceEvent::Aged { .. } => {
                 for starts in self.instances.values_mut() {
@@ -197,10 +197,10 @@ impl Invariant for AcknowledgedStarts {
                 }
                 Ok(())
             }
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 call,
                 request,
-                answer: ClientResponse::NotFound,
+                response: ClientResponse::NotFound,
             } if self.known.contains(call) && self.is_acknowledged(request.instance()) => {
                 Err(format!("{request:?} found no instance"))
             }

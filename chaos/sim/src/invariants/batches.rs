@@ -29,7 +29,7 @@ struct Entity {
     /// All operations that were handed out with it, or are known to come next.
     operations: Vec<Operation>,
     /// Workers' completions of it: the new state, and the number of operations done.
-    answers: Vec<(Option<String>, usize)>,
+    completions: Vec<(Option<String>, usize)>,
     /// Whether one of them was accepted.
     over: bool,
     /// The state after the batch, once a read has shown it.
@@ -57,8 +57,8 @@ impl Entity {
             return Ok(());
         }
         let known = self.after.as_ref().is_none_or(|after| *after == shown);
-        let answered = self.answers.iter().any(|(state, _)| *state == shown);
-        if self.purged && shown.is_none() || known && answered {
+        let is_computed = self.completions.iter().any(|(state, _)| *state == shown);
+        if self.purged && shown.is_none() || known && is_computed {
             self.after = Some(shown);
             return Ok(());
         }
@@ -67,8 +67,8 @@ impl Entity {
             return Ok(());
         }
         Err(format!(
-            "state {shown:?} after batch {} with {:?}, taken: {}, seen: {:?}, answered: {:?}",
-            self.batch, self.before, self.over, self.after, self.answers
+            "state {shown:?} after batch {} with {:?}, taken: {}, seen: {:?}, completions: {:?}",
+            self.batch, self.before, self.over, self.after, self.completions
         ))
     }
 
@@ -103,24 +103,24 @@ impl Entity {
         state: Option<&str>,
         operations: &[Operation],
     ) -> Result<Vec<Operation>, String> {
-        if self.purged || self.answers.is_empty() {
+        if self.purged || self.completions.is_empty() {
             return Ok(operations.to_vec());
         }
-        let of_answer = self
-            .answers
+        let of_completion = self
+            .completions
             .iter()
             .filter(|(after, _)| after.as_deref() == state)
             .map(|(_, done)| *done);
         // Completions that leave the same state have done the same operations, except for those that failed.
-        let left = of_answer.map(|done| &self.operations[done..]);
+        let left = of_completion.map(|done| &self.operations[done..]);
         let fitting = left.filter(|left| are_same(left, operations));
         if let Some(left) = fitting.max_by_key(|left| left.len()) {
             let beyond = left.iter().skip(operations.len());
             return Ok(operations.iter().chain(beyond).cloned().collect());
         }
         Err(format!(
-            "after a batch of {:?} and the answers {:?} comes {operations:?}",
-            self.operations, self.answers
+            "after a batch of {:?} and the completions {:?} comes {operations:?}",
+            self.operations, self.completions
         ))
     }
 }
@@ -174,7 +174,7 @@ impl Invariant for Batches {
                 let (id, batch) = &self.deliveries[delivery];
                 let entity = self.entities.get_mut(id).expect("handed out");
                 if entity.batch == *batch {
-                    entity.answers.push((state.clone(), results.len()));
+                    entity.completions.push((state.clone(), results.len()));
                 }
                 Ok(())
             }
@@ -194,9 +194,9 @@ impl Invariant for Batches {
                 }
                 Ok(())
             }
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 request: Request::Purge { instance },
-                answer: ClientResponse::Done | ClientResponse::NotFound,
+                response: ClientResponse::Done | ClientResponse::NotFound,
                 ..
             } => {
                 let left = self.purging.remove(instance).unwrap_or(1) - 1;

@@ -29,24 +29,24 @@ impl Calls {
                     let entity = operation.target.clone();
                     self.asked.insert(operation.request.clone(), entity);
                 }
-                What::OperationAnswered { request, result } => self.answered(request, result)?,
+                What::OperationEnded { request, result } => self.ended(request, result)?,
                 _ => {}
             }
         }
         Ok(())
     }
 
-    fn answered(&mut self, request: &str, result: &Option<String>) -> Result<(), String> {
+    fn ended(&mut self, request: &str, result: &Option<String>) -> Result<(), String> {
         let sent = self.sent.get(request);
         if !sent.is_some_and(|sent| sent.contains(result)) {
             return Err(format!(
-                "{request} is answered with {result:?}, of those sent: {sent:?}"
+                "{request} has the result {result:?}, of those sent: {sent:?}"
             ));
         }
         let heard = self.heard.insert(request.to_owned(), result.clone());
         match heard {
             Some(before) if before != *result => Err(format!(
-                "{request} is answered with {result:?}, and was with {before:?}"
+                "{request} has the result {result:?}, and had {before:?}"
             )),
             _ => Ok(()),
         }
@@ -62,7 +62,7 @@ impl Calls {
             let stands = applied(state).any(|it| format!("{}#{}", it.tag, it.delivery) == *result);
             if !stands {
                 return Err(format!(
-                    "{request} was answered with {result}, and {entity} has {state:?}"
+                    "{request} had the result {result}, and {entity} has {state:?}"
                 ));
             }
         }
@@ -72,7 +72,7 @@ impl Calls {
 
 impl Invariant for Calls {
     fn name(&self) -> &'static str {
-        "calls are answered by the batch that was committed"
+        "calls get their results from the batch that was committed"
     }
 
     fn judge(&mut self, moment: &TraceEvent, _high: Timestamp) -> Result<(), String> {

@@ -36,7 +36,7 @@ impl Events {
     }
 
     /// Returns whether the event's position among the others of its sender is known.
-    fn has_a_place(&self, instance: &str, sender: &str, number: &str) -> bool {
+    fn has_known_position(&self, instance: &str, sender: &str, number: &str) -> bool {
         let payload = format!("{sender}/{number}");
         let sent = self.sent.get(&(instance.to_owned(), payload));
         self.alone || self.told.contains_key(sender) || sent == Some(&Sent::Surely)
@@ -53,7 +53,7 @@ impl Events {
         for (sender, numbers) in &heard {
             let placed = numbers
                 .iter()
-                .filter(|it| self.has_a_place(instance, sender, it));
+                .filter(|it| self.has_known_position(instance, sender, it));
             let order: Vec<u64> = placed.map(|it| order_of(it)).collect();
             let once: BTreeSet<&str> = numbers.iter().copied().collect();
             let lasts = numbers.iter().filter(|it| **it == LAST).count();
@@ -124,13 +124,13 @@ impl Invariant for Events {
                 let sent = sent.or_insert(Sent::Perhaps);
                 *sent = (*sent).max(Sent::Perhaps);
             }
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 request: Request::Raise { instance, payload },
-                answer,
+                response,
                 ..
             } => {
                 let key = (instance.clone(), payload.clone());
-                match answer {
+                match response {
                     ClientResponse::Done => drop(self.sent.insert(key, Sent::Surely)),
                     // Calls for a last event are repeated, so one rejection says nothing about the others.
                     ClientResponse::NotFound | ClientResponse::Ended | ClientResponse::NotDone

@@ -121,8 +121,8 @@ impl Reading {
             What::Operation(operation) if operation.caller.is_some() => {
                 self.calls.insert(operation.request.clone());
             }
-            What::OperationAnswered { request, .. } if !self.calls.remove(request) => {
-                return problem("an answer to no call that waits for one");
+            What::OperationEnded { request, .. } if !self.calls.remove(request) => {
+                return problem("a result of no call that waits for one");
             }
             What::LockRequested { section } => drop(self.locks.insert(section.clone())),
             What::LockGranted { section } if !self.locks.remove(section) => {
@@ -135,7 +135,7 @@ impl Reading {
             | What::EventSent { .. }
             | What::EventRaised { .. }
             | What::Operation(_)
-            | What::OperationAnswered { .. }
+            | What::OperationEnded { .. }
             | What::LockGranted { .. }
             | What::UnlockSent { .. }
             | What::Rewound => {}

@@ -3,7 +3,7 @@
 //! A stream is *owed* an item while all of this holds. After [`WAIT_MAX`] of that, it or another stream must have got an
 //! item of that name.
 //!
-//! - Its worker has no item at all, and was not slower than the patience for turns within [`STALL`].
+//! - Its worker has no item at all, and was not slower than the timeout for turns within [`STALL`].
 //! - An item that it accepts waits at a leader, or was given back by other streams only.
 //! - No fault has begun or ended within [`SETTLING`], no leader has changed within [`TAKEOVER`], and neither of the two
 //!   nodes has a stalled disk. A link that stays cut is no excuse, because the plans leave a way through a third node.
@@ -20,7 +20,7 @@ use crate::trace_event::{AtWorker, InjectedFault, TraceEvent, Waiting};
 
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// A turn that a worker has for this long may be taken from it: the patience, less the time in transit.
+/// A turn that a worker has for this long may be taken from it: the timeout, less the time in transit.
 const SLOW_TURN: Duration = Duration::from_millis(9_500);
 
 /// For how long its stream may then get nothing: 40 s, which leaders check every 5 s.
@@ -50,8 +50,8 @@ struct IdleStreams {
     has_leaders: bool,
     /// The items that workers have got, by instance and task id.
     items: BTreeMap<(String, Option<i32>), Item>,
-    /// The instances that may have a place, each with its task queue.
-    places: BTreeMap<String, &'static str>,
+    /// The instances that may have a slot, each with its task queue.
+    slots: BTreeMap<String, &'static str>,
     calm_from: Duration,
     /// Since when each stream is owed an item of a name.
     owed: BTreeMap<(u64, String), Duration>,
@@ -108,8 +108,8 @@ impl IdleStreams {
             && !situation.has_change_under_way()
             && situation.slow_disks.values().all(|it| *it < SLOW_MILLIS);
         let (limit, used) = if ORCHESTRATIONS.contains(&name) {
-            let places = self.places.values().filter(|it| **it == queue);
-            (definition.limits.instances, places.count())
+            let slots = self.slots.values().filter(|it| **it == queue);
+            (definition.limits.instances, slots.count())
         } else {
             let running = situation.activities(queue);
             (definition.limits.concurrency, running.count())
@@ -132,7 +132,7 @@ impl IdleStreams {
         {
             known.is_given_back = true;
             if item.is_first_turn {
-                self.places.remove(&item.instance);
+                self.slots.remove(&item.instance);
             }
         }
     }
@@ -176,18 +176,18 @@ impl Rule for IdleStreams {
                 known.streams.insert(item.stream);
                 if item.task.is_none() {
                     let queue = queue_of(&item.name);
-                    self.places.insert(item.instance.clone(), queue);
+                    self.slots.insert(item.instance.clone(), queue);
                 }
             }
             TraceEvent::AtWorker(AtWorker::Releases {
                 delivery,
                 is_given_back,
             }) => self.release(now, &situation.in_hand[delivery], *is_given_back),
-            TraceEvent::TurnAnswered {
+            TraceEvent::TurnDone {
                 instance,
                 ends: true,
                 ..
-            } => drop(self.places.remove(instance)),
+            } => drop(self.slots.remove(instance)),
             TraceEvent::Waits { work, has_leaders } => {
                 self.waiting.clone_from(work);
                 self.has_leaders = *has_leaders;

@@ -77,11 +77,11 @@ fn pause(situation: &Situation, item: &Arrival) -> Result<(), String> {
     Ok(())
 }
 
-/// Counts an instance from its first activity until a worker ends it. It holds its place at least that long. One task queue
+/// Counts an instance from its first activity until a worker ends it. It holds its slot at least that long. One task queue
 /// of a run has such a limit.
 #[derive(Default)]
 struct Instances {
-    /// The highest limit under which each instance can have got its place.
+    /// The highest limit under which each instance can have got its slot.
     limits: BTreeMap<String, u32>,
     begun: BTreeSet<String>,
     ended: BTreeSet<String>,
@@ -111,7 +111,7 @@ impl Rule for Instances {
                     }
                 }
             }
-            TraceEvent::TurnAnswered {
+            TraceEvent::TurnDone {
                 instance,
                 ends: true,
                 ..

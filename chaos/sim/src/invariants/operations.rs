@@ -189,9 +189,9 @@ impl Invariant for Operations {
                 }
                 _ => {}
             },
-            TraceEvent::Answered {
-                request, answer, ..
-            } => match (request, answer) {
+            TraceEvent::Responded {
+                request, response, ..
+            } => match (request, response) {
                 (Request::Signal { entity, said, .. }, ClientResponse::Done) => {
                     let ledger = self.ledger(entity);
                     ledger.acknowledged.insert(said.tag.clone());

@@ -84,9 +84,9 @@ impl Invariant for Outcomes {
                 view: Some(view),
             } if view.status.is_terminal() => self.ended(instance, view),
             // Only an instance that has ended can be purged.
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 request: Request::Purge { instance },
-                answer: ClientResponse::Done,
+                response: ClientResponse::Done,
                 ..
             } => {
                 self.ended.insert(instance.clone());

@@ -111,11 +111,11 @@ impl Queries {
         }
     }
 
-    fn answered(&mut self, request: &Request, answer: ClientResponse) {
+    fn responded(&mut self, request: &Request, response: ClientResponse) {
         let known = self.instances.entry(request.instance().to_owned());
         let known = known.or_default();
         let is_purge = matches!(request, Request::Purge { .. });
-        let exists = match answer {
+        let exists = match response {
             // It may have been applied, or may be applied later.
             ClientResponse::Unknown => {
                 known.exists = None;
@@ -141,9 +141,12 @@ impl Queries {
     }
 
     fn read(&mut self, query: u64, found: &[Found]) -> Result<(), String> {
-        let place = |found: &Found| (found.at, found.id.clone());
+        let position = |found: &Found| (found.at, found.id.clone());
         let query = self.open.get_mut(&query).expect("asked");
-        if let Some(pair) = found.windows(2).find(|it| place(&it[0]) >= place(&it[1])) {
+        if let Some(pair) = found
+            .windows(2)
+            .find(|it| position(&it[0]) >= position(&it[1]))
+        {
             return Err(format!("out of order: {pair:?}"));
         }
         found.iter().try_for_each(|found| query.found(found))
@@ -179,9 +182,9 @@ impl Invariant for Queries {
             TraceEvent::Asked { request, .. } if changes(request) => {
                 self.changes(request.instance())
             }
-            TraceEvent::Answered {
-                request, answer, ..
-            } if changes(request) => self.answered(request, *answer),
+            TraceEvent::Responded {
+                request, response, ..
+            } if changes(request) => self.responded(request, *response),
             TraceEvent::Seen { instance, view } => self.seen(instance, view.as_ref()),
             TraceEvent::EntitySeen {
                 entity,
@@ -211,7 +214,7 @@ impl Invariant for Queries {
                 self.open.insert(*query, begun);
             }
             TraceEvent::PagesRead { query, found } => return self.read(*query, found),
-            TraceEvent::QueryAnswered { query, complete } => {
+            TraceEvent::QueryEnded { query, complete } => {
                 let query = self.open.remove(query).expect("asked");
                 if *complete {
                     return query.complete();

@@ -17,7 +17,7 @@ impl Invariant for Recovery {
             TraceEvent::Rejected {
                 reason,
                 excused: false,
-            } => Err(format!("it refuses to start: {reason}")),
+            } => Err(format!("it cannot start: {reason}")),
             TraceEvent::Fault {
                 reason,
                 excused: false,

@@ -77,7 +77,7 @@ impl Invariant for Retention {
                     before: std::mem::take(&mut self.found),
                 });
             }
-            TraceEvent::QueryAnswered { complete: true, .. } => {
+            TraceEvent::QueryEnded { complete: true, .. } => {
                 if let Some(aged) = self.aged.take() {
                     return self.judge_aged(&aged);
                 }

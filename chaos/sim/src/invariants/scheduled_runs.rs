@@ -79,7 +79,7 @@ impl Invariant for ScheduledRuns {
             } => self
                 .runs_of(instance)
                 .map_or(Ok(()), |it| it.gets_turn(instance, execution)),
-            TraceEvent::TurnAnswered {
+            TraceEvent::TurnDone {
                 instance,
                 ends: true,
                 ..

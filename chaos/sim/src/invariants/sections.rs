@@ -134,7 +134,7 @@ impl Invariant for Sections {
     fn judge(&mut self, moment: &TraceEvent, _high: Timestamp) -> Result<(), String> {
         self.terminations.observe(moment);
         match moment {
-            TraceEvent::TurnAnswered {
+            TraceEvent::TurnDone {
                 instance,
                 execution,
                 locks,
@@ -171,16 +171,16 @@ impl Invariant for Sections {
                 }
                 _ => {}
             },
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 call,
                 request: Request::Start { .. },
-                answer,
-            } if *answer != ClientResponse::Unknown => {
+                response,
+            } if *response != ClientResponse::Unknown => {
                 self.replacing.remove(call);
             }
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 call,
-                answer: ClientResponse::Done,
+                response: ClientResponse::Done,
                 request: Request::Force { instance },
             } if self.forced.contains_key(call) && self.surely_has_lock(instance) => {
                 return Err(format!("{instance} was ended inside a critical section"));

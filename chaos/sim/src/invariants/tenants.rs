@@ -1,7 +1,7 @@
-//! Each tenant keeps within its instance limit, begins its oldest instance first, and does not wait while it has a free place.
+//! Each tenant keeps within its instance limit, begins its oldest instance first, and does not wait while it has a free slot.
 //!
-//! A tenant is *owed* a start while it has a free place, a connected worker would run its oldest waiting instance, and no pause, seal or
-//! change of leaders is under way. It gets the start within [`WAIT_MAX`] if one of its own instances has freed the place.
+//! A tenant is *owed* a start while it has a free slot, a connected worker would run its oldest waiting instance, and no pause, seal or
+//! change of leaders is under way. It gets the start within [`WAIT_MAX`] if one of its own instances has freed the slot.
 //! Otherwise leaders may first have to go through all other tenants, and through the pause of items that were given back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,10 +69,10 @@ struct State {
 struct Tenant {
     /// The acknowledged instances whose first turn no worker has, by the time of their acknowledgment.
     waiting: BTreeSet<(Duration, Start)>,
-    /// The instances that may hold a place, and those that certainly do.
+    /// The instances that may hold a slot, and those that certainly do.
     placed: BTreeMap<String, Option<(Duration, Start)>>,
     begun: BTreeSet<String>,
-    /// Whether a place has become free while it was calm and an instance was waiting.
+    /// Whether a slot has become free while it was calm and an instance was waiting.
     has_vacancy: bool,
     owed_since: Option<Duration>,
 }
@@ -126,7 +126,7 @@ impl State {
         let older = waiting.find(|(acknowledged, it)| {
             *acknowledged < self.requested[&item.instance] && !self.offered.contains(&it.instance)
         });
-        // With more places, the permits of two starts may be used in either order.
+        // With more slots, the permits of two starts may be used in either order.
         let is_ordered = limit(situation) == 1 && self.is_calm(situation.now);
         match older.filter(|_| is_ordered && !self.offered.contains(&item.instance)) {
             Some((_, older)) => Err(format!("{} begins before {older:?}", item.instance)),
@@ -163,7 +163,7 @@ impl State {
                     (false, false) => WAIT_MAX + lap,
                 };
                 if now - since > wait_max {
-                    return Err(format!("{start:?} is owed its place since {since:?}"));
+                    return Err(format!("{start:?} is owed its slot since {since:?}"));
                 }
             }
             let is_owed = owed.is_some();
@@ -181,11 +181,11 @@ impl State {
                 request: Request::Start { instance, .. },
                 ..
             } => drop(self.requested.entry(instance.clone()).or_insert(now)),
-            TraceEvent::Answered {
+            TraceEvent::Responded {
                 request: Request::Start {
                     instance, input, ..
                 },
-                answer: ClientResponse::Done,
+                response: ClientResponse::Done,
                 ..
             } if !self.offered.contains(instance) => {
                 let start = Start {
@@ -198,7 +198,7 @@ impl State {
             TraceEvent::TurnTaken { instance, .. } if !self.ended.contains(instance) => {
                 self.tenant(instance).begun.insert(instance.clone());
             }
-            TraceEvent::TurnAnswered {
+            TraceEvent::TurnDone {
                 instance,
                 ends: true,
                 ..
@@ -272,7 +272,7 @@ impl Rule for Tenants {
         match self.0 {
             Promise::Limit => "the limit for the instances of a tenant holds",
             Promise::Order => "the instances of a tenant begin oldest first",
-            Promise::Progress => "a tenant with a free place gets it",
+            Promise::Progress => "a tenant with a free slot gets it",
             Promise::Capability => "work goes to a worker with the capability that it needs",
         }
     }

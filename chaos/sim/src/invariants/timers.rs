@@ -38,14 +38,14 @@ impl Timers {
         now: Timestamp,
     ) -> Option<Duration> {
         let is_it = |it: &Entry| it.id == timer && matches!(it.what, What::TimerCreated { .. });
-        let place = past.iter().rposition(is_it)?;
-        let What::TimerCreated { fire_at } = past[place].what else {
+        let index = past.iter().rposition(is_it)?;
+        let What::TimerCreated { fire_at } = past[index].what else {
             return None;
         };
-        let began = past[..place].iter().rev();
+        let began = past[..index].iter().rev();
         let began = began.into_iter().find(|it| it.what == What::TurnStarted)?;
         let turns = self.turns.get(execution)?;
-        let (_, made) = turns.iter().rev().find(|(before, _)| *before <= place)?;
+        let (_, made) = turns.iter().rev().find(|(before, _)| *before <= index)?;
         Some(now.since(*made + fire_at.since(began.at)))
     }
 }

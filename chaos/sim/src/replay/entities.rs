@@ -22,7 +22,7 @@ impl Replay {
     fn call(&mut self, target: &str, name: &str, input: &str) -> Option<Option<String>> {
         let request = self.request_id();
         self.operation(target, name, input, true);
-        self.answers.get(&request).cloned()
+        self.entity_results.get(&request).cloned()
     }
 
     pub(crate) fn call_until_it_succeeds(
@@ -92,7 +92,9 @@ impl Replay {
             parent_instance_id: Some(self.instance.clone()),
         };
         self.tell_entity(&expected, ToEntity::EntityLockRequested(lock));
-        self.answers.contains_key(&section).then_some(section)
+        self.entity_results
+            .contains_key(&section)
+            .then_some(section)
     }
 
     pub(crate) fn unlock(&mut self, section: &str, entity: &str) {

@@ -83,7 +83,7 @@ impl OutboxTransport for BadCourier {
                 delivery.messages.reverse();
             }
             let through = first + delivery.messages.len() as u64 - 1;
-            let answer = match sabotage {
+            let reply = match sabotage {
                 Sabotage::NeverSent if bad => {
                     way.ahead -= count;
                     through
@@ -96,7 +96,7 @@ impl OutboxTransport for BadCourier {
                             ..delivery.clone()
                         })
                         .await?;
-                    let answer = received.saturating_add_signed(-way.ahead);
+                    let reply = received.saturating_add_signed(-way.ahead);
                     if sabotage == Sabotage::SentAgain && bad {
                         let again = outbox_transport
                             .deliver(Delivery {
@@ -106,11 +106,11 @@ impl OutboxTransport for BadCourier {
                             .await;
                         way.ahead += again.map_or(0, |_| count);
                     }
-                    answer
+                    reply
                 }
             };
             ways.lock().insert((source, target), way);
-            Ok(answer)
+            Ok(reply)
         }
         .boxed()
     }

@@ -35,12 +35,12 @@ impl LimiterTransport for SabotagedTransport {
         if sabotage == Sabotage::HiddenRevisions {
             report.revision = None;
         }
-        let answered = self.inner.report(hub, report);
+        let responding = self.inner.report(hub, report);
         async move {
-            let mut answer = answered.await?;
+            let mut response = responding.await?;
             if let ReportResponse::Permits {
                 grants, vacancies, ..
-            } = &mut answer
+            } = &mut response
             {
                 match sabotage {
                     Sabotage::PermitsTwice => grants.extend_from_within(..),
@@ -49,7 +49,7 @@ impl LimiterTransport for SabotagedTransport {
                     _ => {}
                 }
             }
-            Some(answer)
+            Some(response)
         }
         .boxed()
     }

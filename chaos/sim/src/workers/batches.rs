@@ -66,7 +66,7 @@ impl Handler {
 fn operation_result(result: Option<String>, sabotage: Sabotage) -> OperationResult {
     let result = match result {
         Some(mut result) => {
-            if sabotage == Sabotage::WrongAnswer {
+            if sabotage == Sabotage::WrongResult {
                 result.push('0');
             }
             ResultType::Success(OperationResultSuccess {

@@ -27,7 +27,7 @@ pub(crate) struct Delivery {
     pub(super) token: String,
     pub(super) lease: LeaseId,
     pub(super) item: Item,
-    /// How often an answer to it has found a lease.
+    /// How often a completion of it has found a lease.
     pub(super) commits: AtomicU32,
 }
 
@@ -160,8 +160,8 @@ impl Item {
         matches!(&self.work, Work::Turn(turn) if turn.past.is_empty())
     }
 
-    /// Returns whether a right answer to it is also a right answer to `other`.
-    pub(super) fn is_answered_like(&self, other: &Self) -> bool {
+    /// Returns whether a correct completion of it is also one of `other`.
+    pub(super) fn is_completed_like(&self, other: &Self) -> bool {
         match (&self.work, &other.work) {
             (Work::Turn(this), Work::Turn(that)) => {
                 this.actions(this.new.len()) == that.actions(that.new.len())
@@ -217,7 +217,7 @@ impl Turn {
     /// Returns the actions of an orchestrator that has seen this many of the new events.
     pub(super) fn actions(&self, seen: usize) -> Result<Vec<OrchestratorAction>, String> {
         let started = std::slice::from_ref(&self.started);
-        orchestrations::answer(&[&self.past[..], started, &self.new[..seen]].concat())
+        orchestrations::decide(&[&self.past[..], started, &self.new[..seen]].concat())
     }
 }
 
@@ -230,7 +230,7 @@ struct Records {
     by_number: BTreeMap<u64, Arc<Delivery>>,
     /// The deliveries of each instance, in order.
     by_instance: BTreeMap<String, Vec<Arc<Delivery>>>,
-    /// Each leadership with the instances for which it has got an answer without a token to a turn of another one.
+    /// Each leadership with the instances for which it has got a completion without a token for a turn of another one.
     inherited: BTreeSet<(u64, String)>,
 }
 
@@ -258,14 +258,14 @@ impl Deliveries {
         of_instance.iter().rfind(|it| matches(it)).cloned()
     }
 
-    /// Returns the delivery whose number follows `#` in a text of an answer. The server attaches no meaning to that text.
+    /// Returns the delivery whose number follows `#` in a text of a completion. The server attaches no meaning to that text.
     pub(super) fn named_in(&self, text: &str) -> Option<Arc<Delivery>> {
         let (_, rest) = text.split_once('#')?;
         let number = rest.split('.').next()?.parse().ok()?;
         self.0.lock().by_number.get(&number).cloned()
     }
 
-    /// Records that a leadership gets an answer without a token to a turn of another one. Returns whether it is the first
+    /// Records that a leadership gets a completion without a token for a turn of another one. Returns whether it is the first
     /// for this instance.
     pub(super) fn inherit(&self, leadership: u64, instance: &str) -> bool {
         let mut records = self.0.lock();

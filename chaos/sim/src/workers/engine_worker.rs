@@ -46,7 +46,7 @@ impl EngineWorker<'_> {
         };
         let actions = turn.actions(turn.new.len()).map_err(|it| anyhow!(it))?;
         let (item, delivery) = self.hand_out(key, &taken.context.execution, Work::Turn(turn));
-        self.world.note(turns::answered(&item, &actions));
+        self.world.note(turns::turn_done(&item, &actions));
         let response = TurnResponse {
             actions: actions.into_iter().map(decided).collect::<Result<_, _>>()?,
             ..TurnResponse::default()

@@ -71,6 +71,6 @@ pub(super) fn unknown_name(delivery: &Delivery) -> Call {
 }
 
 /// Returns whether this is such a response to a batch.
-pub(super) fn is_in_batch(answer: &BatchResponse) -> bool {
-    matches!(answer.results.first(), Some(batch::OperationResult::Failed(details)) if mentions(details, SIGNATURE))
+pub(super) fn is_in_batch(response: &BatchResponse) -> bool {
+    matches!(response.results.first(), Some(batch::OperationResult::Failed(details)) if mentions(details, SIGNATURE))
 }

@@ -25,7 +25,7 @@ use crate::sabotage::Sabotage;
 use crate::trace_event::{TraceEvent, WorkerMishap};
 use crate::world::{HUB, ProcessId, World};
 
-const PROMISE: &str = "an answer counts only for the work that it answers";
+const PROMISE: &str = "a completion counts only for its own work";
 
 /// Records what one process does with work items.
 #[derive(Clone)]
@@ -112,20 +112,20 @@ impl Recorder {
         self.world.leader(id) == Some(self.process)
     }
 
-    /// Returns the delivery whose lease an answer has found, and checks that it could have got no other answer. `signed`
-    /// names the delivery that was answered.
+    /// Returns the delivery whose lease a completion has found, and checks that it could have got no other completion. `signed`
+    /// names the delivery that was completed.
     fn leased(&self, signed: &str, lease: LeaseId) -> Arc<Delivery> {
         let deliveries = self.world.deliveries();
-        let answered = deliveries.named_in(signed).expect("answers are signed");
-        answered.commits.fetch_add(1, Ordering::Relaxed);
-        if answered.lease == lease {
-            return answered;
+        let completed = deliveries.named_in(signed).expect("completions are signed");
+        completed.commits.fetch_add(1, Ordering::Relaxed);
+        if completed.lease == lease {
+            return completed;
         }
-        let leased = deliveries.latest(&answered.item.instance, |it| it.lease == lease);
+        let leased = deliveries.latest(&completed.item.instance, |it| it.lease == lease);
         let leased = leased.expect("every lease is recorded");
-        if !answered.item.is_answered_like(&leased.item) {
-            let (leased, answered) = (leased.number, answered.number);
-            let text = format!("delivery {leased} gets the answer to delivery {answered}");
+        if !completed.item.is_completed_like(&leased.item) {
+            let (leased, completed) = (leased.number, completed.number);
+            let text = format!("delivery {leased} gets the completion of delivery {completed}");
             self.world.broken(PROMISE, text);
         }
         leased
@@ -172,21 +172,24 @@ impl CommitInterceptor for Recorder {
         &'a self,
         partition: &'a Partition,
         mut lease: TurnLease,
-        mut answer: TurnResponse,
+        mut response: TurnResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
-        let trace = OrchestrationTraceContext::decode(answer.trace.clone().unwrap_or_default());
+        let trace = OrchestrationTraceContext::decode(response.trace.clone().unwrap_or_default());
         let signed = trace.ok().and_then(|it| it.span_id).unwrap_or_default();
         if signed == mismatches::SIGNATURE {
-            return async move { partition.complete_turn(lease, answer).await.map(drop) }.boxed();
+            return async move { partition.complete_turn(lease, response).await.map(drop) }.boxed();
         }
         let delivery = self.leased(&signed, lease.id());
         match self.world.sabotage() {
-            Sabotage::TornTurn => answer.actions.truncate(1),
+            Sabotage::TornTurn => response.actions.truncate(1),
             Sabotage::UncheckedEarlyTurn => lease.forget_early_message(),
             _ => {}
         }
         async move {
-            if self.commit(partition.complete_turn(lease, answer)).await? {
+            if self
+                .commit(partition.complete_turn(lease, response))
+                .await?
+            {
                 self.note_taken(&delivery);
             } else {
                 let dropped = TraceEvent::WorkerMishap(WorkerMishap::EarlyTurnDropped);
@@ -232,14 +235,15 @@ impl CommitInterceptor for Recorder {
         partition: &'a Partition,
         token: &'a str,
         lease: BatchLease,
-        answer: BatchResponse,
+        response: BatchResponse,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let delivery = self.by_token(token).expect("every lease is recorded");
         delivery.commits.fetch_add(1, Ordering::Relaxed);
-        let has_run = answer.failure.is_none() && !mismatches::is_in_batch(&answer);
+        let has_run = response.failure.is_none() && !mismatches::is_in_batch(&response);
         async move {
             if !has_run || self.world.sabotage() != Sabotage::LostBatch {
-                self.commit(partition.complete_batch(lease, answer)).await?;
+                self.commit(partition.complete_batch(lease, response))
+                    .await?;
             }
             if has_run {
                 self.note_taken(&delivery);

@@ -81,13 +81,13 @@ impl Handler {
         }
     }
 
-    /// Answers a turn once. The leader counts such answers, and could not recognise a repetition.
+    /// Completes a turn once. The leader counts such completions, and could not recognise a repetition.
     async fn orchestrate_without_token(&mut self, turn: &Turn) {
-        let Some(mut response) = self.answer(turn, turn.new.len()) else {
+        let Some(mut response) = self.run_orchestrator(turn, turn.new.len()) else {
             return;
         };
         response.completion_token = match self.world.sabotage() {
-            Sabotage::UnconfirmedAnswer => self.latest_token(),
+            Sabotage::UnconfirmedCompletion => self.latest_token(),
             _ => String::new(),
         };
         let key = key_of(&self.delivery.item.instance);
@@ -112,18 +112,18 @@ impl Handler {
     }
 }
 
-/// Returns whether a leader may get an answer without a token. The promise covers one answer for each instance to the
+/// Returns whether a leader may get a completion without a token. The promise covers one completion for each instance to the
 /// turns of earlier leaders. Further ones get lost.
-fn is_within_promise(world: &World, leader: &Partition, answered: &Delivery) -> bool {
-    let inherits = |it| world.deliveries().inherit(it, &answered.item.instance);
-    leader.successor_of(answered.lease).is_none_or(inherits)
+fn is_within_promise(world: &World, leader: &Partition, completed: &Delivery) -> bool {
+    let inherits = |it| world.deliveries().inherit(it, &completed.item.instance);
+    leader.successor_of(completed.lease).is_none_or(inherits)
 }
 
 /// Handles forwarded completions as a server does, except for those that [`is_within_promise`] excludes.
 pub(crate) struct WithinPromise(pub(crate) World, pub(crate) CompletionContext);
 
 impl WithinPromise {
-    /// Returns the turn that a completion answers, if it has no token.
+    /// Returns the turn that a completion is for, if it has no token.
     fn tokenless_turn(&self, completion: &ForwardedCompletion) -> Option<Arc<Delivery>> {
         if !self.0.plan().without_tokens || completion.kind != CompletionKind::Turn {
             return None;
@@ -141,8 +141,8 @@ impl CompletionHandler for WithinPromise {
         partition: Partition,
         completion: ForwardedCompletion,
     ) -> BoxFuture<'static, Result<CompletionResult, ProposeError>> {
-        let answered = self.tokenless_turn(&completion);
-        if answered.is_none_or(|it| is_within_promise(&self.0, &partition, &it)) {
+        let completed = self.tokenless_turn(&completion);
+        if completed.is_none_or(|it| is_within_promise(&self.0, &partition, &it)) {
             return self.1.complete(partition, completion);
         }
         async move {

@@ -1,4 +1,4 @@
-//! Turns of orchestrations: answered whole or in parts, for all new events or for the first ones.
+//! Turns of orchestrations: completed whole or in parts, for all new events or for the first ones.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ impl Handler {
         } else {
             all
         };
-        let Some(mut response) = self.answer(turn, seen) else {
+        let Some(mut response) = self.run_orchestrator(turn, seen) else {
             return;
         };
         if seen < all {
@@ -65,13 +65,17 @@ impl Handler {
         self.complete(&calls, manner).await;
     }
 
-    /// Runs the orchestrator over the first `seen` new events, and records its answer.
-    pub(super) fn answer(&self, turn: &Turn, seen: usize) -> Option<OrchestratorResponse> {
+    /// Runs the orchestrator over the first `seen` new events, and records its completion.
+    pub(super) fn run_orchestrator(
+        &self,
+        turn: &Turn,
+        seen: usize,
+    ) -> Option<OrchestratorResponse> {
         let actions = turn
             .actions(seen)
             .map_err(|problem| self.world.broken("histories replay", problem))
             .ok()?;
-        self.note(answered(&self.delivery.item, &actions));
+        self.note(turn_done(&self.delivery.item, &actions));
         Some(self.response(actions))
     }
 
@@ -96,7 +100,7 @@ impl Handler {
         latest.expect("this one at least").token.clone()
     }
 
-    /// Begins the activities that an answer schedules, before it is committed.
+    /// Begins the activities that a completion schedules, before it is committed.
     fn run_early(&self, actions: &[OrchestratorAction]) {
         for action in actions {
             if let Some(Action::ScheduleTask(task)) = &action.orchestrator_action_type {
@@ -115,7 +119,7 @@ impl Handler {
 
 #[expect(
     deprecated,
-    reason = "the .NET and Java SDKs still send answers in parts"
+    reason = "the .NET and Java SDKs still send completions in parts"
 )]
 fn in_two_parts(mut last: OrchestratorResponse) -> Vec<Call> {
     let half = last.actions.len() / 2;
@@ -130,7 +134,7 @@ fn in_two_parts(mut last: OrchestratorResponse) -> Vec<Call> {
 }
 
 /// Returns the event of a turn's completion, which the invariant of critical sections needs.
-pub(super) fn answered(item: &Item, actions: &[OrchestratorAction]) -> TraceEvent {
+pub(super) fn turn_done(item: &Item, actions: &[OrchestratorAction]) -> TraceEvent {
     let (mut locks, mut unlocks) = (vec![], vec![]);
     let mut ends = false;
     for action in actions {
@@ -148,7 +152,7 @@ pub(super) fn answered(item: &Item, actions: &[OrchestratorAction]) -> TraceEven
             _ => {}
         }
     }
-    TraceEvent::TurnAnswered {
+    TraceEvent::TurnDone {
         instance: item.instance.clone(),
         execution: item.execution.clone(),
         locks,

@@ -75,11 +75,11 @@ const MUST_HAPPEN: [&str; 45] = [
     "item taken elsewhere",
     "item handed out late",
     "stream lost",
-    "answer repeated",
-    "answer stale",
-    "answer without outcome",
+    "completion repeated",
+    "completion stale",
+    "completion without outcome",
     "batch stale",
-    "call refused",
+    "call rejected",
     "call without outcome",
     "operation waits for a lock",
     "signal repeated",
@@ -87,7 +87,7 @@ const MUST_HAPPEN: [&str; 45] = [
     "purged",
     "restarted",
     "rewound",
-    "query answered",
+    "query ended",
     "page exported",
     "survived",
 ];
@@ -178,7 +178,7 @@ fn every_promise_is_kept_with_a_backup() {
 #[test]
 fn every_promise_is_kept_without_tokens() {
     let must_happen = [
-        "answer unconfirmed",
+        "completion unconfirmed",
         "item taken elsewhere",
         "leadership transferred",
         "partition split",

@@ -13,16 +13,16 @@ const REMEMBERED: [u64; 14] = [
     34,   // A worker that had been slow with one turn got no more work from that node.
     16,   // Work was not relayed around a cut link, as calls are.
     9,    // After a split at a leader with a slow disk, activities ran twice.
-    3, // An instance lost its place when a task queue changed while its first turn was being committed.
-    22, // An instance lost its place when it was suspended during its first turn.
-    20, // Instances whose first turn every worker gave back kept their places.
+    3, // An instance lost its slot when a task queue changed while its first turn was being committed.
+    22, // An instance lost its slot when it was suspended during its first turn.
+    20, // Instances whose first turn every worker gave back kept their slots.
     7, // Large items for a worker of another node got half of the rate.
     65, // With a slow disk, the new half of a split elected no leader. Then it took the results of activities for stale.
     190, // A permit expired before its lost notice was repeated.
     2510, // The same.
     3695, // The simulation took a cluster to be at rest whose last item had a permit.
     3801, // Transfers to a node with a slow disk failed without end, and each left the partition without a leader.
-    8167, // An older first turn that no stream would take got the only place again and again, and let its permit expire.
+    8167, // An older first turn that no stream would take got the only slot again and again, and let its permit expire.
     8391, // The same.
 ];
 
@@ -37,10 +37,10 @@ const MUST_HAPPEN: [&str; 16] = [
     "partition split",
     "worker frozen",
     "worker with filters",
-    "item refused for good",
+    "item rejected for good",
     "item taken elsewhere",
     "large item",
-    "answer stale",
+    "completion stale",
     "first turn suspended",
     "limit changed",
     "task queue resumed",

@@ -11,7 +11,7 @@ const SEEDS: u64 = 40;
 const MUST_HAPPEN: [&str; 7] = [
     "task queue resumed",
     "sealed",
-    "item refused for good",
+    "item rejected for good",
     "worker stopped",
     "schedule run",
     "partition split",

@@ -155,10 +155,10 @@ impl OldRelease<'_> {
         let id = self.map.at(key_of(request.instance()).hashed());
         let reply = self.commit(id, command(&request, self.now)?)?;
         ensure!(reply == Reply::Done, "{request:?} has the reply {reply:?}");
-        self.world.note(TraceEvent::Answered {
+        self.world.note(TraceEvent::Responded {
             call,
             request,
-            answer: ClientResponse::Done,
+            response: ClientResponse::Done,
         });
         Ok(())
     }

@@ -25,7 +25,7 @@ impl Terminations {
     pub(super) fn observe(&mut self, moment: &TraceEvent) {
         match moment {
             TraceEvent::Asked { call, request } => self.asked(*call, request),
-            TraceEvent::Answered { call, answer, .. } => match answer {
+            TraceEvent::Responded { call, response, .. } => match response {
                 ClientResponse::Done => {
                     if let Some(termination) = self.calls.get_mut(call) {
                         termination.done_after = Some(self.last_call);
@@ -94,7 +94,7 @@ mod tests {
             instance,
             recurse: true,
         };
-        for (answer, expected) in [
+        for (response, expected) in [
             (ClientResponse::Done, [true, true, false]),
             (ClientResponse::Unknown, [true; 3]),
             (ClientResponse::NotDone, [false; 3]),
@@ -108,10 +108,10 @@ mod tests {
                     request: request.clone(),
                 },
                 restart(3, "meanwhile"),
-                TraceEvent::Answered {
+                TraceEvent::Responded {
                     call,
                     request: request.clone(),
-                    answer,
+                    response,
                 },
                 restart(4, "after"),
             ] {
@@ -121,7 +121,7 @@ mod tests {
                 terminations.may_have_reached(&(instance.into(), execution.into()))
             };
             let found = ["before", "meanwhile", "after"].map(|it| reached("a", it));
-            assert_eq!(found, expected, "{answer:?}");
+            assert_eq!(found, expected, "{response:?}");
             assert!(!reached("b", "before"));
         }
     }

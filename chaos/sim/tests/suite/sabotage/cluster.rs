@@ -16,7 +16,7 @@ const LOSS: [&str; 15] = [
     "events arrive once and in order",
     "states of entities change by committed batches",
     "operations of entities are applied once and in order",
-    "calls are answered by the batch that was committed",
+    "calls get their results from the batch that was committed",
     "critical sections are their owner's alone, and end",
     "queries find what they should",
     "a term has one leader",
@@ -61,8 +61,8 @@ fn a_disk_that_only_says_it_syncs() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn an_answer_before_the_commit() {
-    check(Sabotage::EarlyAnswer, &LOSS);
+fn a_response_before_the_commit() {
+    check(Sabotage::EarlyResponse, &LOSS);
 }
 
 #[test]
@@ -74,10 +74,10 @@ fn an_activity_that_runs_before_the_turn_that_schedules_it_is_committed() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn an_answer_that_is_taken_for_another_delivery() {
+fn a_completion_that_is_taken_for_another_delivery() {
     // A promise about leaders may be broken first, because the other lease may be that of a deposed leader.
     let promises = [
-        "an answer counts only for the work that it answers",
+        "a completion counts only for its own work",
         "deposed leaders commit nothing",
     ];
     check(Sabotage::AnyToken, &promises);
@@ -85,12 +85,12 @@ fn an_answer_that_is_taken_for_another_delivery() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
-    let promise = "an answer counts only for the work that it answers";
+fn a_late_completion_without_a_token_that_counts_for_a_later_turn() {
+    let promise = "a completion counts only for its own work";
     expect_caught(
         cluster::run_without_tokens,
         0..SEEDS,
-        Sabotage::UnconfirmedAnswer,
+        Sabotage::UnconfirmedCompletion,
         &[promise],
     );
 }

@@ -14,7 +14,7 @@ const LOSS: [&str; 11] = [
     "events arrive once and in order",
     "states of entities change by committed batches",
     "operations of entities are applied once and in order",
-    "calls are answered by the batch that was committed",
+    "calls get their results from the batch that was committed",
     "critical sections are their owner's alone, and end",
     "queries find what they should",
 ];
@@ -103,9 +103,9 @@ fn randomness_that_repeats_itself() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn an_answer_before_the_commit() {
+fn a_response_before_the_commit() {
     check(
-        Sabotage::EarlyAnswer,
+        Sabotage::EarlyResponse,
         &[
             "acknowledged starts are never lost",
             "events arrive once and in order",
@@ -127,12 +127,12 @@ fn a_result_that_is_taken_and_thrown_away() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
-    let promise = "an answer counts only for the work that it answers";
+fn a_late_completion_without_a_token_that_counts_for_a_later_turn() {
+    let promise = "a completion counts only for its own work";
     expect_caught(
         run_without_tokens,
         0..SEEDS,
-        Sabotage::UnconfirmedAnswer,
+        Sabotage::UnconfirmedCompletion,
         &[promise],
     );
 }
@@ -140,7 +140,7 @@ fn a_late_answer_without_a_token_that_counts_for_a_later_turn() {
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn a_late_result_without_a_token_that_counts_for_a_later_activity() {
-    let promise = "an answer counts only for the work that it answers";
+    let promise = "a completion counts only for its own work";
     // Few seeds have a result that is late enough.
     expect_caught(
         run_without_tokens,
@@ -161,10 +161,10 @@ fn a_batch_that_is_taken_and_thrown_away() {
 
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
-fn an_answer_that_no_worker_gave() {
+fn a_result_that_no_worker_gave() {
     check(
-        Sabotage::WrongAnswer,
-        &["calls are answered by the batch that was committed"],
+        Sabotage::WrongResult,
+        &["calls get their results from the batch that was committed"],
     );
 }
 

@@ -15,10 +15,7 @@ fn expect_broken(sabotage: Sabotage, promise: &str) {
 #[test]
 #[ignore = "slow; run `cargo xtask test planted-bugs`"]
 fn vacancies_that_are_lost() {
-    expect_broken(
-        Sabotage::LostVacancies,
-        "a tenant with a free place gets it",
-    );
+    expect_broken(Sabotage::LostVacancies, "a tenant with a free slot gets it");
 }
 
 #[test]
