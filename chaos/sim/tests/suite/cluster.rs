@@ -127,6 +127,12 @@ fn one_seed_gives_the_same_bytes_twice() {
 }
 
 #[test]
+fn an_upgrade_gives_the_same_bytes_twice() {
+    let run = || cluster::run_with_old_data(0, Sabotage::None, false);
+    assert_eq!(run(), run());
+}
+
+#[test]
 fn every_promise_is_kept() {
     let mut seeds = seeds();
     if std::env::var_os("LONGHAUL_SIM_SPLITS").is_some() {
