@@ -18,7 +18,7 @@ use crate::world::World;
 const TIMEOUT: Duration = Duration::from_secs(240);
 
 /// Simulated time after the last fault in which the controller must have done its work.
-const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Simulated time in which everything must be readable, and in which replicas must become equal, once all is at rest.
 const LAST_TIMEOUT: Duration = Duration::from_secs(30);

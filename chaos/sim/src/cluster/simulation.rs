@@ -40,7 +40,7 @@ pub(super) const QUIET_TICK: Duration = Duration::from_millis(40);
 const QUIET_AFTER: Duration = Duration::from_millis(100);
 
 /// Time in which a cluster must form.
-pub(super) const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a node may be paused before its clients leave it.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(400);

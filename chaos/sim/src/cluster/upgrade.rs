@@ -21,7 +21,8 @@ use longhaul_types::{FeatureLevel, PartitionId};
 
 pub(super) use self::ambush::Ambush;
 use super::plan::ClusterPlan;
-use super::simulation::{FORMATION_TIMEOUT, Simulation, run_plan};
+use super::quiescence::PLACEMENT_TIMEOUT;
+use super::simulation::{Simulation, run_plan};
 use crate::Outcome;
 use crate::entities::ledger;
 use crate::plan::{ClientOp, ClientScript, OrchestrationStep, Plan};
@@ -147,7 +148,7 @@ impl Simulation {
     /// Ends all processes, and replaces their empty partitions with those of the old release.
     pub(super) fn install_old_data(&mut self, upgrade: UpgradePlan) {
         let is_formed = |it: &Self| it.check_placement().is_ok() && it.replicas_are_level();
-        if !self.until(FORMATION_TIMEOUT, is_formed) {
+        if !self.until(PLACEMENT_TIMEOUT, is_formed) {
             let text = format!("{:?}, without any faults", self.check_placement());
             return self.world.broken("the cluster forms", text);
         }
