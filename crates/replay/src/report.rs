@@ -328,13 +328,10 @@ impl Report {
             Population::Failed => totals.failed += 1,
             Population::Supplied | Population::Sampled => totals.completed += 1,
         }
-        totals.agreement.add_recorded(history);
-        for changed in findings
+        let changes = findings
             .iter_mut()
-            .filter_map(|it| it.changed_input.as_mut())
-        {
-            totals.agreement.add_changed(history, changed);
-        }
+            .filter_map(|it| it.changed_input.as_deref_mut());
+        totals.agreement.add(history, changes);
         self.has_messages |= history.has_messages();
         for finding in findings {
             self.changed_inputs += u64::from(finding.cause.kind.is_changed_input());

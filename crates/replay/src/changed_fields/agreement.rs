@@ -28,9 +28,16 @@ pub(crate) struct Agreement {
 struct Evidence {
     old: Shape,
     new: Shape,
-    /// The highest trust in each key, by its path. A key that all instances have is not the data of only some of them.
-    trust: BTreeMap<String, Trust>,
-    /// Hashes of the data of up to [`INSTANCES_FOR_RECEIVED`] instances: the orchestration's input and the step's new one.
+    /// The support for each changed key, by its path.
+    keys: BTreeMap<String, Support>,
+}
+
+/// The instances in which one key has changed.
+#[derive(Debug)]
+struct Support {
+    /// The highest trust among them. A key that all instances have is not the data of only some of them.
+    trust: Trust,
+    /// Hashes of the data of up to [`INSTANCES_FOR_RECEIVED`] of them: the orchestration's input and the step's new one.
     instances: BTreeSet<u64>,
 }
 
@@ -39,8 +46,13 @@ struct Evidence {
 struct Shape(BTreeMap<String, Option<BTreeSet<String>>>);
 
 impl Agreement {
-    /// Adds the inputs in a history, whether or not they have changed.
-    pub(crate) fn add_recorded(&mut self, history: &History) {
+    /// Adds the inputs in a history, and the changes that the new code makes to them.
+    pub(crate) fn add<'a>(
+        &mut self,
+        history: &History,
+        changes: impl IntoIterator<Item = &'a mut ChangedInput>,
+    ) {
+        let changes = Vec::from_iter(changes);
         for step in history.steps().values() {
             if let Step::Activity(call) | Step::Child(call) = step
                 && let Some(input) = call.input.filter(|it| it.contains('{'))
@@ -48,25 +60,23 @@ impl Agreement {
                 && let Some(evidence) = self.evidence(call.name)
             {
                 evidence.old.add(String::new(), &input);
+                // An instance that does not get a new key shows that the key depends on data.
+                if changes.is_empty() {
+                    evidence.new.add(String::new(), &input);
+                }
             }
         }
-    }
-
-    /// Adds a changed input, after the `history` that it belongs to.
-    pub(crate) fn add_changed(&mut self, history: &History, changed: &mut ChangedInput) {
-        let (Some(input), Some(evidence)) = (changed.new.take(), self.evidence(&changed.step))
-        else {
-            return;
-        };
-        evidence.new.add(String::new(), &input);
-        if evidence.instances.len() < INSTANCES_FOR_RECEIVED {
-            let hasher = BuildHasherDefault::<DefaultHasher>::new();
-            evidence
-                .instances
-                .insert(hasher.hash_one((history.input(), &input)));
-        }
-        for segments in &changed.paths {
-            evidence.add_trust(segments);
+        for changed in changes {
+            if let (Some(input), Some(evidence)) =
+                (changed.new.take(), self.evidence(&changed.step))
+            {
+                evidence.new.add(String::new(), &input);
+                let hasher = BuildHasherDefault::<DefaultHasher>::new();
+                let instance = hasher.hash_one((history.input(), &input));
+                for segments in &changed.paths {
+                    evidence.add_support(segments, instance);
+                }
+            }
         }
     }
 
@@ -83,15 +93,21 @@ impl Agreement {
 }
 
 impl Evidence {
-    fn add_trust(&mut self, segments: &[Segment]) {
+    fn add_support(&mut self, segments: &[Segment], instance: u64) {
         let mut path = String::new();
         for segment in segments {
             match segment {
                 Segment::Element => path = element_path(&path),
                 Segment::Key(key, trust) if self.agrees_on(&path) && looks_like_name(key) => {
                     path = key_path(&path, key);
-                    let highest = self.trust.entry(path.clone()).or_insert(*trust);
-                    *highest = (*highest).max(*trust);
+                    let support = self.keys.entry(path.clone()).or_insert(Support {
+                        trust: *trust,
+                        instances: BTreeSet::new(),
+                    });
+                    support.trust = support.trust.max(*trust);
+                    if support.instances.len() < INSTANCES_FOR_RECEIVED {
+                        support.instances.insert(instance);
+                    }
                 }
                 Segment::Key(..) => return,
             }
@@ -104,12 +120,18 @@ impl Evidence {
     }
 
     fn is_field(&self, object: &str, key: &str) -> bool {
-        let needed = match self.trust.get(&key_path(object, key)) {
-            Some(Trust::Unrelated) => INSTANCES_FOR_UNRELATED,
-            Some(Trust::Received) => INSTANCES_FOR_RECEIVED,
-            Some(Trust::None) | None => return false,
-        };
-        looks_like_name(key) && self.agrees_on(object) && self.instances.len() >= needed
+        let support = self.keys.get(&key_path(object, key));
+        looks_like_name(key) && self.agrees_on(object) && support.is_some_and(Support::suffices)
+    }
+}
+
+impl Support {
+    fn suffices(&self) -> bool {
+        match self.trust {
+            Trust::None => false,
+            Trust::Received => self.instances.len() >= INSTANCES_FOR_RECEIVED,
+            Trust::Unrelated => self.instances.len() >= INSTANCES_FOR_UNRELATED,
+        }
     }
 }
 

@@ -13,12 +13,10 @@ fn named<'a>(instances: impl IntoIterator<Item = Instance<'a>>) -> String {
     let (mut agreement, mut first) = (Agreement::default(), None);
     for (received, old, new) in instances {
         let history = history_with_input(received, &format!("act:A:{old}"));
-        agreement.add_recorded(&history);
-        if old != new {
-            let mut changed = ChangedInput::new("A", &[Some(old), Some(new)], Some(received));
-            agreement.add_changed(&history, &mut changed);
-            first.get_or_insert(changed);
-        }
+        let mut changed =
+            (old != new).then(|| ChangedInput::new("A", &[Some(old), Some(new)], Some(received)));
+        agreement.add(&history, &mut changed);
+        first = first.or(changed);
     }
     let text = agreement.without_data(&first.expect("a changed input"));
     let fields = text.trim_start_matches("input of `A` changed");
@@ -53,8 +51,7 @@ fn fields_of_the_code_are_named_and_received_keys_are_not() {
     let mut agreement = Agreement::default();
     for start in ["1", "2"] {
         let history = history_with_input(start, &format!("act:A:{}", input(1)));
-        agreement.add_recorded(&history);
-        agreement.add_changed(&history, &mut changed.clone());
+        agreement.add(&history, [&mut changed.clone()]);
     }
     assert_eq!(agreement.without_data(&changed), "input of `A` changed");
     assert_eq!(
@@ -122,6 +119,43 @@ fn derived_keys_are_hidden_in_objects_of_every_shape() {
         assert_eq!(named([instances[0].clone()]), "", "{instances:?}");
         assert_eq!(named(instances.clone()), expected, "{instances:?}");
     }
+}
+
+#[test]
+fn instances_without_a_key_do_not_vouch_for_it() {
+    let with = |received, items: [Value; 2]| {
+        let [old, new] = items;
+        (
+            received,
+            json!({ "items": old, "v": 1 }),
+            json!({ "items": new, "v": 2 }),
+        )
+    };
+    let others = ["b", "c", "d", "e"].map(|it| with(it, [Value::Null, Value::Null]));
+    let derived = with("zebrafish", [1, 2].map(|it| json!([{ "hsifarbez": it }])));
+    let received = with(
+        r#"{"alice": 1, "bob": "x"}"#,
+        [1, 2].map(|it| json!({ "alice": it, "bob": "x" })),
+    );
+    for first in [derived, received] {
+        assert_eq!(named([first].into_iter().chain(others.clone())), "v, *");
+    }
+}
+
+#[test]
+fn a_new_key_is_hidden_if_an_unchanged_instance_lacks_it() {
+    let old = json!({ "all": 1 });
+    let gains = |received| {
+        (
+            received,
+            old.clone(),
+            json!({ "all": 1, "hsifarbez": true }),
+        )
+    };
+    let orders = [gains("zebrafish 1"), gains("zebrafish 2")];
+    assert_eq!(named(orders.clone()), "hsifarbez");
+    let unchanged = ("octopus", old.clone(), old.clone());
+    assert_eq!(named(orders.into_iter().chain([unchanged])), "");
 }
 
 #[test]
