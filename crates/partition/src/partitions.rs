@@ -459,8 +459,10 @@ impl Partitions {
         policy: &RetentionPolicy,
         keeper: &dyn Keeper,
     ) -> Result<u64, ProposeError> {
-        let hosted = self.all_hosted();
-        let purgers = Vec::from_iter(hosted.iter().map(Partition::purger));
+        // A pass can be long, and must not keep a discarded follower in memory.
+        let mut led = self.all_hosted();
+        led.retain(|it| it.leadership().borrow().is_leader);
+        let purgers = Vec::from_iter(led.iter().map(Partition::purger));
         retention::purge_aged(&purgers, hub, policy, keeper).await
     }
 

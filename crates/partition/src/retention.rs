@@ -58,8 +58,7 @@ pub(crate) async fn purge_aged(
     policy: &RetentionPolicy,
     keeper: &dyn Keeper,
 ) -> Result<u64, ProposeError> {
-    let led = purgers.iter().filter(|it| it.leads());
-    let purges = Vec::from_iter(led.map(|it| it.purge_aged(hub, policy, keeper)));
+    let purges = Vec::from_iter(purgers.iter().map(|it| it.purge_aged(hub, policy, keeper)));
     // An error in one partition does not stop the others.
     let outcomes: Vec<_> = stream::iter(purges)
         .buffer_unordered(CONCURRENCY)

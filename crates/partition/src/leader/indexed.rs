@@ -147,7 +147,7 @@ impl Leader {
             notifications.reading |= self.wants_rows();
         }
         // Setting an item aside writes nothing, so no checkpoint would wake the job.
-        notifications.reading |= !self.indexed.is_ticking & self.dispatcher.paging().needs_ticks();
+        notifications.reading |= !self.indexed.is_ticking && self.dispatcher.paging().needs_ticks();
         Ok(())
     }
 
