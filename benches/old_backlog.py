@@ -1,6 +1,6 @@
 """Upgrades a stopped cluster that has a large backlog and no index of it, and kills the nodes while they build the index.
 
-Fails if a node exceeds its memory limit, or if any work is lost. The old binary must be that of release 0.3, the last without the index.
+Fails if a node exceeds its memory limit, or if work is lost. The old binary is that of 0.3, the last release without the index.
 """
 
 import argparse
@@ -55,7 +55,8 @@ class Cluster:
             self.processes.started.pop().wait()
 
     def cli(self, command: str) -> str:
-        done = subprocess.run([self.binary, *command.split(), "--endpoint", ENDPOINT], capture_output=True, text=True, timeout=120)
+        words = [self.binary, *command.split(), "--endpoint", ENDPOINT]
+        done = subprocess.run(words, capture_output=True, text=True, timeout=120)
         if done.returncode != 0:
             raise OSError(f"`{command}` has failed: {done.stderr}")
         return done.stdout
