@@ -217,6 +217,7 @@ pub(super) fn failing(
 ) -> Vec<wire::Finding> {
     let often = failing
         .iter()
+        .filter(|work| work.kind == WorkKind::Activity as u32)
         .filter(|work| work.count >= FAILURES_MIN && 2 * work.count > work.runs);
     let found = often.filter_map(|work| {
         let hub_name = names.get(&work.hub_id)?;

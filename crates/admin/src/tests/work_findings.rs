@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use longhaul_proto::admin::v1 as wire;
+use longhaul_types::WorkKind;
 
 use super::super::work_findings::{failing, findings};
 
@@ -179,15 +180,23 @@ fn hubs_that_are_being_deleted_are_left_out() {
 fn activities_that_fail_more_often_than_not_are_reported() {
     let work = |name: &str, count, runs| wire::FailingWork {
         hub_id: 1,
+        kind: WorkKind::Activity as u32,
         name: name.to_owned(),
         count,
         runs,
         ..wire::FailingWork::default()
     };
+    // Only the runs of activities are counted.
+    let other = |kind: WorkKind, name| wire::FailingWork {
+        kind: kind as u32,
+        ..work(name, 30, 0)
+    };
     let all = [
         work("Pay", 48, 50),
         work("Mail", 20, 50),
         work("Ship", 3, 3),
+        other(WorkKind::Orchestration, "Order"),
+        other(WorkKind::Entity, "cart"),
     ];
     let found = failing(&all, &BTreeMap::from([(1, "orders".to_owned())]));
     let texts: Vec<&str> = found.iter().map(|it| &*it.what).collect();
