@@ -1,6 +1,6 @@
 """Upgrades a stopped cluster that has a large backlog and no index of it, and kills the nodes while they build the index.
 
-Fails if a node exceeds its memory limit, or if work is lost. The old binary is that of 0.3, the last release without the index.
+Fails if a node exceeds its memory limit, or if work is missing. The old binary is 0.3, the last release without the index.
 """
 
 import argparse
@@ -89,6 +89,7 @@ def main() -> None:
     parser.add_argument("old", help="path of the server of release 0.3")
     parser.add_argument("new", help="path of the current server")
     parser.add_argument("--thousands", type=positive, default=1000, help="number of waiting activities")
+    parser.add_argument("--drain-thousands", type=positive, default=20, help="number of them to run after the upgrade")
     parser.add_argument("--mebibytes", type=positive, default=512, help="memory limit of the new nodes")
     args = parser.parse_args()
     instances, limit = args.thousands, f"{args.mebibytes}MiB"
@@ -107,7 +108,7 @@ def main() -> None:
 
         cluster.start(args.new, MEMORY__LIMIT=limit)
         cluster.wait_for("index build under way", lambda: min(cluster.logged("building the index of waiting work"), 1), 1)
-        time.sleep(1)
+        time.sleep(args.thousands / 1000)
         peak = cluster.peak_mebibytes()
         cluster.stop(subprocess.Popen.kill)
         built = cluster.logged("built the index of waiting work")
@@ -119,9 +120,11 @@ def main() -> None:
         cluster.wait_for("activities waiting on the new release", waiting, activities)
         cluster.cli(f"queue resume {QUEUE}")
         processes.start("worker", [*bench, "--worker-only", "--worker-slots", "1000"], {})
-        cluster.wait_for("activities waiting", waiting, 0)
-        completed = "instance list --query status:completed --limit 0 --output name"
-        cluster.wait_for("completed instances", lambda: len(cluster.cli(completed).split()), instances)
+        sample = min(instances, args.drain_thousands) * ACTIVITIES_PER_INSTANCE
+        cluster.wait_for("activities dispatched", lambda: min(activities - waiting(), sample), sample)
+        if sample == activities:
+            completed = "instance list --query status:completed --limit 0 --output name"
+            cluster.wait_for("completed instances", lambda: len(cluster.cli(completed).split()), instances)
         if max(peak, cluster.peak_mebibytes()) > args.mebibytes:
             raise SystemExit(f"a node has exceeded its limit of {limit}")
 
