@@ -45,10 +45,10 @@ type Object = Map<String, Value>;
 enum Trust {
     /// It is probably data.
     None,
-    /// It was received as a key of a record, which may also be a map with mixed values.
-    Received,
-    /// It resembles nothing that was received.
-    Unrelated,
+    /// It was received as a key of a record, or its object looks like a map.
+    Weak,
+    /// Nothing suggests that it is data.
+    Strong,
 }
 
 /// One level of the path to a changed value.
@@ -150,8 +150,8 @@ impl ChangedInput {
 
 /// Judges a key of an object, from the object's old and new version.
 fn trust(key: &str, old: &Object, new: &Object, received: &Received) -> Trust {
-    let is_large = old.len().max(new.len()) > OBJECT_KEYS_MAX;
-    if is_large || !looks_like_name(key) || received.has_value_like(key) {
+    let is_data = |key: &str| !looks_like_name(key) || received.has_value_like(key);
+    if old.len().max(new.len()) > OBJECT_KEYS_MAX || is_data(key) {
         return Trust::None;
     }
     // The values of a map have one type, unlike those of most records.
@@ -162,13 +162,25 @@ fn trust(key: &str, old: &Object, new: &Object, received: &Received) -> Trust {
                 .next()
                 .is_some_and(|first| kinds.any(|it| it != first))
         });
-        return if is_record {
-            Trust::Received
-        } else {
-            Trust::None
-        };
+        return if is_record { Trust::Weak } else { Trust::None };
     }
-    Trust::Unrelated
+    let has_own_key = |a: &Object, b: &Object| a.keys().any(|it| !b.contains_key(it));
+    let is_replaced = has_own_key(old, new) && has_own_key(new, old);
+    let is_in_both = old.contains_key(key) && new.contains_key(key);
+    let kind = new.get(key).or(old.get(key)).map(discriminant);
+    let mut alike = old
+        .iter()
+        .chain(new)
+        .filter(|(_, it)| Some(discriminant(*it)) == kind);
+    let suggests_map = old.is_empty()
+        || new.is_empty()
+        || is_replaced && !is_in_both
+        || alike.any(|(sibling, _)| is_data(sibling));
+    if suggests_map {
+        Trust::Weak
+    } else {
+        Trust::Strong
+    }
 }
 
 fn looks_like_name(key: &str) -> bool {

@@ -10,9 +10,9 @@ use super::{
 };
 use crate::history::{History, Step};
 
-/// Numbers of instances with different data that must agree on a key with [`Trust::Unrelated`] and [`Trust::Received`].
-const INSTANCES_FOR_UNRELATED: usize = 2;
-const INSTANCES_FOR_RECEIVED: usize = 5;
+/// Numbers of instances with different data that must agree on a key with [`Trust::Strong`] and [`Trust::Weak`].
+const INSTANCES_FOR_STRONG: usize = 2;
+const INSTANCES_FOR_WEAK: usize = 5;
 /// Maximum numbers of steps, and of objects in the input of each. The keys of further ones are hidden.
 const STEPS_MAX: usize = 200;
 const OBJECTS_MAX: usize = 200;
@@ -37,7 +37,7 @@ struct Evidence {
 struct Support {
     /// The highest trust among them. A key that all instances have is not the data of only some of them.
     trust: Trust,
-    /// Hashes of the data of up to [`INSTANCES_FOR_RECEIVED`] of them: the orchestration's input and the step's new one.
+    /// Hashes of the data of up to [`INSTANCES_FOR_WEAK`] of them: the orchestration's input and the step's new one.
     instances: BTreeSet<u64>,
 }
 
@@ -105,7 +105,7 @@ impl Evidence {
                         instances: BTreeSet::new(),
                     });
                     support.trust = support.trust.max(*trust);
-                    if support.instances.len() < INSTANCES_FOR_RECEIVED {
+                    if support.instances.len() < INSTANCES_FOR_WEAK {
                         support.instances.insert(instance);
                     }
                 }
@@ -129,8 +129,8 @@ impl Support {
     fn suffices(&self) -> bool {
         match self.trust {
             Trust::None => false,
-            Trust::Received => self.instances.len() >= INSTANCES_FOR_RECEIVED,
-            Trust::Unrelated => self.instances.len() >= INSTANCES_FOR_UNRELATED,
+            Trust::Weak => self.instances.len() >= INSTANCES_FOR_WEAK,
+            Trust::Strong => self.instances.len() >= INSTANCES_FOR_STRONG,
         }
     }
 }

@@ -100,6 +100,23 @@ fn a_key_is_hidden_unless_instances_with_different_data_agree_on_it() {
 }
 
 #[test]
+fn an_object_that_looks_like_a_map_has_its_keys_hidden() {
+    #[rustfmt::skip]
+    let cases = [
+        (json!({ "nqn": 1 }), json!({ "pney": 1 }), "by.*"),
+        (json!({}), json!({ "nqn": 1 }), "by.*"),
+        (json!({ "nqn": 1, "ada": 1 }), json!({ "nqn": 2, "ada": 1 }), "by.*"),
+        (json!({ "nqn": 1, "a@b": 1 }), json!({ "nqn": 2, "a@b": 1 }), "by.*"),
+        (json!([{ "nqn": 1 }, { "pney": 1 }]), json!([{ "nqn": 2 }, { "pney": 1 }]), "by[].*"),
+        (json!({ "ada": { "nqn": 1 } }), json!({ "ada": { "nqn": 2 } }), "by.*"),
+    ];
+    for (old, new, expected) in cases {
+        let instance = ("ada", json!({ "by": old }), json!({ "by": new }));
+        assert_eq!(named_for_two(instance), expected, "{new}");
+    }
+}
+
+#[test]
 fn derived_keys_are_hidden_in_objects_of_every_shape() {
     type Change = fn(&str) -> [Value; 2];
     #[rustfmt::skip]
