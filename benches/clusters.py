@@ -103,6 +103,28 @@ def address(base: int, node: int, offset: int) -> str:
     return f"127.0.0.1:{base + 10 * node + offset}"
 
 
+def start_nodes(processes: Processes, binary: str, extra_settings: Mapping[str, str]) -> list[int]:
+    """Starts all nodes, on the data that they may already have. Returns their process IDs."""
+    nodes, base = processes.setup.nodes, processes.setup.first_port
+    servers = []
+    for node in range(nodes):
+        settings = {
+            "NODE__DATA_DIR": str(processes.directory / str(node)),
+            "CLUSTER__PARTITIONS": str(PARTITIONS),
+            "LISTEN__GRPC": address(base, node, 0),
+            "LISTEN__DASHBOARD": address(base, node, 1),
+            "LISTEN__METRICS": "off",
+            "AUTH__ANONYMOUS": "admin",
+            **extra_settings,
+        }
+        if nodes > 1:
+            peers = ",".join(f"n{other}={address(base, other, 2)}" for other in range(nodes))
+            settings |= {"CLUSTER__NAME": f"n{node}", "CLUSTER__PEERS": peers, "LISTEN__PEERS": address(base, node, 2)}
+        variables = {f"LONGHAUL_{key}": value for key, value in settings.items()}
+        servers.append(processes.start(f"n{node}", [binary, "server"], variables))
+    return servers
+
+
 @contextlib.contextmanager
 def longhaul(binary: str, setup: Setup, generator: str | None = None) -> Iterator[Load]:
     """Yields the load of `hello5`. Client and worker are those of `generator` or else of `binary`, and use the first node."""
@@ -124,21 +146,6 @@ def longhaul(binary: str, setup: Setup, generator: str | None = None) -> Iterato
                 raise OSError(f"node {node} leads {led} partitions")
 
     with Processes(setup) as processes:
-        servers = []
-        for node in range(setup.nodes):
-            settings = {
-                "NODE__DATA_DIR": str(processes.directory / str(node)),
-                "CLUSTER__PARTITIONS": str(PARTITIONS),
-                "LISTEN__GRPC": at(node, 0),
-                "LISTEN__DASHBOARD": at(node, 1),
-                "LISTEN__METRICS": "off",
-                "AUTH__ANONYMOUS": "admin",
-                **setup.settings,
-            }
-            if setup.nodes > 1:
-                peers = ",".join(f"n{other}={at(other, 2)}" for other in range(setup.nodes))
-                settings |= {"CLUSTER__NAME": f"n{node}", "CLUSTER__PEERS": peers, "LISTEN__PEERS": at(node, 2)}
-            variables = {f"LONGHAUL_{key}": value for key, value in settings.items()}
-            servers.append(processes.start(f"n{node}", [binary, "server"], variables))
+        servers = start_nodes(processes, binary, setup.settings)
         processes.repeat(check_leaders)
         yield Load(servers, processes.directory, command, RUN_SECONDS * setup.time_factor)

@@ -11,7 +11,7 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
-from clusters import PARTITIONS, Processes, Setup, address
+from clusters import PARTITIONS, Processes, Setup, address, start_nodes
 from rounds import positive
 
 SETUP = Setup(nodes=3, time_factor=10)
@@ -30,22 +30,7 @@ class Cluster:
         self.servers: list[int] = []
 
     def start(self, binary: str, **settings: str) -> None:
-        self.binary, self.servers = binary, []
-        nodes = range(SETUP.nodes)
-        for node in nodes:
-            settings |= {
-                "NODE__DATA_DIR": str(self.processes.directory / str(node)),
-                "AUTH__ANONYMOUS": "admin",
-                "CLUSTER__NAME": f"n{node}",
-                "CLUSTER__PARTITIONS": str(PARTITIONS),
-                "CLUSTER__PEERS": ",".join(f"n{it}={address(SETUP.first_port, it, 2)}" for it in nodes),
-                "LISTEN__GRPC": address(SETUP.first_port, node, 0),
-                "LISTEN__DASHBOARD": address(SETUP.first_port, node, 1),
-                "LISTEN__PEERS": address(SETUP.first_port, node, 2),
-                "LISTEN__METRICS": "off",
-            }
-            variables = {f"LONGHAUL_{key}": value for key, value in settings.items()}
-            self.servers.append(self.processes.start(f"n{node}", [binary, "server"], variables))
+        self.binary, self.servers = binary, start_nodes(self.processes, binary, settings)
 
     def stop(self, end: Callable[[subprocess.Popen[bytes]], None]) -> None:
         """Ends the nodes, and the load generator if it runs."""
