@@ -114,6 +114,17 @@ def test_a_changed_input_fails_the_build(stage: Stage, steps: str, code: int):
     assert checked["verdict"] == ("failed" if code else "passed")
 
 
+def test_a_changed_field_is_named_but_a_key_from_the_data_is_not(tmp_path: Path):
+    with staged(tmp_path) as stage:
+        with stage.deployed(PYTHON, {"Order": "keyed:1 event:go"}):
+            for instance in ORDERS[:2]:
+                stage.start("Order", instance)
+                stage.settle(instance)
+        found = report(10, stage.endpoint, program=PYTHON, plan={"Order": "keyed:2 event:go"})
+        assert [it["details"] for it in found["items"]] == [
+            ["input of `Ship` changed in size, * (add --show-data to see all keys and the values)"]]
+
+
 def test_strict_refuses_an_exception_after_the_wait(stage: Stage):
     checked = report(10, stage.endpoint, "--strict", program=PYTHON, plan={"Order": "act:Reserve event:go throw"})
     assert [(it["kind"], it["examples"], it["details"]) for it in checked["items"]] == [

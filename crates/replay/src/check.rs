@@ -122,7 +122,29 @@ impl Check {
         self.report.drop_explained_findings();
         self.report.held_calls = self.worker.held_calls();
         self.report.unaccepted_activities = self.worker.unaccepted_activities();
+        if !self.report.shows_data {
+            self.name_changed_fields().await?;
+        }
         Ok(mem::take(&mut self.report))
+    }
+
+    /// Finds out which changed keys come from the code. This runs last, so that its made-up data cannot affect a finding.
+    async fn name_changed_fields(&mut self) -> Result<(), Error> {
+        for changed in self.report.changes() {
+            let Some(mut search) = changed.begin_search() else {
+                continue;
+            };
+            while let Some(trial) = search.next_trial() {
+                let reply = self.worker.run(&[&trial], Form::Bare).await?.remove(0);
+                // Each further loss would cost a start of the program, or its turn timeout.
+                if matches!(reply, Reply::Lost(_)) {
+                    return Ok(());
+                }
+                search.observe(&reply);
+            }
+            changed.end_search(search);
+        }
+        Ok(())
     }
 
     /// Ends the program, and returns what has been found so far.

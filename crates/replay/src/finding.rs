@@ -76,14 +76,14 @@ pub(crate) struct Cause {
     pub(crate) subject: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct Finding {
     #[serde(flatten)]
     pub(crate) cause: Cause,
     /// Errors, program output and changed inputs. These vary by instance, so they do not affect grouping.
     #[serde(skip)]
     pub(crate) details: Vec<Detail>,
-    /// The changed fields. The other instances in the report decide which of them are named by default.
+    /// The changed fields. A search at the end of the check decides which of them are named by default.
     #[serde(skip)]
     pub(crate) changed_input: Option<Box<ChangedInput>>,
 }

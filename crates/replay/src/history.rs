@@ -1,6 +1,7 @@
 //! The history of an instance, its steps, and the two turns that are made of it.
 
 mod from_export;
+mod received;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +13,6 @@ use longhaul_contract::sidecar::{
     OrchestratorStartedEvent,
 };
 use longhaul_types::excerpt;
-use prost::Message;
 use prost_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,7 @@ pub struct Orchestration {
 }
 
 /// The events of an instance that a worker may see.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct History {
     pub(crate) instance: String,
     pub(crate) orchestration: Orchestration,
@@ -104,40 +104,6 @@ impl History {
             _ => None,
         });
         results.collect()
-    }
-
-    /// Returns the input of the orchestration.
-    pub(crate) fn input(&self) -> Option<&str> {
-        self.events
-            .iter()
-            .find_map(|event| match event.event_type.as_ref()? {
-                EventType::ExecutionStarted(start) => start.input.as_deref(),
-                _ => None,
-            })
-    }
-
-    /// Returns all data that the orchestration has received, as one text; `None` if some of it is stored elsewhere.
-    pub(crate) fn received(&self) -> Option<String> {
-        if self.has_blobs {
-            return None;
-        }
-        let mut text = self.instance.clone();
-        for event in &self.events {
-            if Step::recorded(event).is_some() {
-                continue;
-            }
-            let mut event = event.clone();
-            // Its bytes could spell a short word.
-            event.timestamp = None;
-            // The name of the orchestration would hide fields such as `order_size`.
-            if let Some(EventType::ExecutionStarted(start)) = &mut event.event_type {
-                start.name.clear();
-            }
-            // The encoding has each text as it is, from every field of every event.
-            text.push('\n');
-            text += &String::from_utf8_lossy(&event.encode_to_vec());
-        }
-        Some(text)
     }
 
     pub(crate) fn has_messages(&self) -> bool {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 pub use self::outcome::{Policy, Verdict};
 use crate::Source;
-use crate::changed_fields::Agreement;
+use crate::changed_fields::ChangedInput;
 use crate::detail::{Detail, SHOW_DATA};
 use crate::finding::{Cause, Finding, Kind, Severity};
 use crate::history::{History, Orchestration};
@@ -91,7 +91,6 @@ struct Totals {
     open: u64,
     completed: u64,
     failed: u64,
-    agreement: Agreement,
 }
 
 /// The findings of one severity.
@@ -320,7 +319,7 @@ impl Report {
         self.add_to(Population::Failed, history, findings);
     }
 
-    fn add_to(&mut self, population: Population, history: &History, mut findings: Vec<Finding>) {
+    fn add_to(&mut self, population: Population, history: &History, findings: Vec<Finding>) {
         let orchestration = &history.orchestration;
         let totals = self.totals.entry(orchestration.clone()).or_default();
         match population {
@@ -328,10 +327,6 @@ impl Report {
             Population::Failed => totals.failed += 1,
             Population::Supplied | Population::Sampled => totals.completed += 1,
         }
-        let changes = findings
-            .iter_mut()
-            .filter_map(|it| it.changed_input.as_deref_mut());
-        totals.agreement.add(history, changes);
         self.has_messages |= history.has_messages();
         for finding in findings {
             self.changed_inputs += u64::from(finding.cause.kind.is_changed_input());
@@ -389,6 +384,14 @@ impl Report {
         self.sections.retain(|_, it| it.count > 0);
     }
 
+    /// Returns the changed inputs that the report describes.
+    pub(crate) fn changes(&mut self) -> Vec<&mut ChangedInput> {
+        let sections = self.sections.values_mut();
+        let groups = sections.flat_map(|it| it.groups.values_mut());
+        let changes = groups.filter_map(|it| it.finding.changed_input.as_deref_mut());
+        changes.collect()
+    }
+
     pub(crate) fn add_unreadable(&mut self, origin: &str, reason: &str) {
         let detail = format!("{origin}: {}", excerpt::message(reason));
         self.group(
@@ -443,10 +446,8 @@ impl Report {
         if !self.shows_data {
             // Two errors may differ only in their messages.
             texts.dedup();
-            if let (Some(changed), Some(orchestration)) =
-                (&group.finding.changed_input, &group.orchestration)
-            {
-                let fields = self.totals[orchestration].agreement.without_data(changed);
+            if let Some(changed) = &group.finding.changed_input {
+                let fields = changed.without_data();
                 texts.push(format!(
                     "{fields} (add {SHOW_DATA} to see all keys and the values)"
                 ));

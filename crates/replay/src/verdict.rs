@@ -294,7 +294,7 @@ fn find_other_input(history: &History, asked: &Steps<'_>) -> Option<Finding> {
         }
         let values = [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok());
         let finding = |kind| {
-            let changed = ChangedInput::new(a.name, &values, history.received().as_deref());
+            let changed = ChangedInput::new(history, *id, a.name, &values);
             let details = [changed.with_data(), input_change(a.input, b.input)];
             Finding {
                 changed_input: Some(Box::new(changed)),

@@ -72,6 +72,8 @@ def orchestrator(own_name, steps):
                     with (yield ctx.lock_entities([stock])):
                         yield ctx.call_entity(stock, "add")
                         yield ctx.wait_for_external_event(name)
+                case "keyed":
+                    yield ctx.call_activity("Ship", input={"size": name, given[::-1]: name})
                 case "throw":
                     raise ValueError("a bug")
                 case "hang":

@@ -1,213 +1,167 @@
-//! Tests of which keys are named, for one instance and for several.
+//! Tests of which keys are named. A function from the orchestration's input to the step's input stands for the code.
 
-use serde_json::json;
+use longhaul_contract::sidecar::history_event::EventType;
+use serde_json::{Map, json};
 
 use super::*;
-use crate::testing::history_with_input;
+use crate::history::Form;
+use crate::testing::{history, history_with_input, reply};
 
-/// The text that an instance has received, and the old and new input of its step.
-type Instance<'a> = (&'a str, Value, Value);
-
-/// Returns the fields that are named for the first instance.
-fn named<'a>(instances: impl IntoIterator<Item = Instance<'a>>) -> String {
-    let (mut agreement, mut first) = (Agreement::default(), None);
-    for (received, old, new) in instances {
-        let history = history_with_input(received, &format!("act:A:{old}"));
-        let mut changed =
-            (old != new).then(|| ChangedInput::new("A", &[Some(old), Some(new)], Some(received)));
-        agreement.add(&history, &mut changed);
-        first = first.or(changed);
+/// Returns the fields that are named by default. `code` returns `None` if it does not reach the step.
+fn named(received: &Value, old: &Value, code: impl Fn(&Value) -> Option<Value>) -> String {
+    let history = history_with_input(&received.to_string(), "act:A");
+    let inputs = [Some(old.clone()), code(received)];
+    let mut changed = ChangedInput::new(&history, 0, "A", &inputs);
+    let mut search = changed.begin_search().expect("changed keys");
+    while let Some(trial) = search.next_trial() {
+        let mut events = trial.turn(Form::Bare).past_events.into_iter();
+        let input = events.find_map(|it| match it.event_type? {
+            EventType::ExecutionStarted(start) => start.input,
+            _ => None,
+        });
+        let input = serde_json::from_str(&input.expect("an input")).expect("JSON");
+        let actions = code(&input).map_or("fail".to_owned(), |it| format!("act:A:{it}"));
+        search.observe(&reply(&actions));
     }
-    let text = agreement.without_data(&first.expect("a changed input"));
+    changed.end_search(search);
+    let text = changed.without_data();
     let fields = text.trim_start_matches("input of `A` changed");
     fields.trim_start_matches(" in ").to_owned()
 }
 
-/// Returns the fields that are named if a second instance differs only in a part of its input that the step does not use.
-fn named_for_two((received, old, new): Instance<'_>) -> String {
-    let other = format!("{received} 0");
-    named([(received, old.clone(), new.clone()), (&other, old, new)])
-}
-
-fn with_key<'a>(received: &'a str, key: &str) -> Instance<'a> {
-    (
-        received,
-        json!({ "by": { key: 1 } }),
-        json!({ "by": { key: 2 } }),
-    )
+fn reversed(value: &Value) -> Option<String> {
+    Some(value.as_str()?.chars().rev().collect())
 }
 
 #[test]
-fn fields_of_the_code_are_named_and_received_keys_are_not() {
-    let input = |number: u32| {
-        let by = json!({ "ada": number, "jo@example.com": number });
-        json!({ "size": number, "same": 1, "items": [{ "card": number }], "by": by })
+fn fields_of_the_code_are_named_for_a_single_instance() {
+    let order = json!({ "customer": "ada", "note": "size", "cardNumber": "4111", "count": 3 });
+    let input = |order: &Value, size: u32| {
+        let by = json!({ order["customer"].as_str()?: size });
+        let items = json!([{ "card": order.get("cardNumber")?, "price": size }]);
+        let is_complete = order["count"] == 3;
+        is_complete.then(|| json!({ "size": size, "same": 1, "items": items, "by": by }))
     };
-    let fields = |received| named_for_two((received, input(1), input(2)));
-    assert_eq!(fields(r#"{"who": "Ada"}"#), "by.*, items[].card, size");
-    assert_eq!(fields("ada size"), "by.*, items[].card, *");
+    let old = input(&order, 1).expect("an input");
+    let fields = named(&order, &old, |it| input(it, 2));
+    assert_eq!(fields, "by.*, items[].price, size");
+}
 
-    let changed = ChangedInput::new("A", &[1, 2].map(|it| Some(input(it))), None);
-    let mut agreement = Agreement::default();
-    for start in ["1", "2"] {
-        let history = history_with_input(start, &format!("act:A:{}", input(1)));
-        agreement.add(&history, [&mut changed.clone()]);
+#[test]
+fn a_field_is_named_behind_a_comparison_with_a_status() {
+    let order = json!({ "status": "Approved", "customer": "zebrafish" });
+    let fields = named(&order, &json!({ "size": 1 }), |it| {
+        let customer = reversed(&it["customer"])?;
+        (it["status"] == "Approved").then(|| json!({ "size": 2, customer: true }))
+    });
+    assert_eq!(fields, "size, *");
+}
+
+#[test]
+fn a_received_field_is_named_only_if_the_code_knows_it() {
+    let order = json!({ "currency": "EUR", "zebrafish": "EUR" });
+    let fields = named(&order, &order, |it| {
+        it.get("currency")?;
+        let fields = it.as_object()?.keys().map(|it| (it.clone(), json!("eur")));
+        Some(fields.collect())
+    });
+    assert_eq!(fields, "currency, *");
+}
+
+#[test]
+fn keys_that_are_derived_from_data_are_hidden() {
+    type Derive = fn(&Value) -> Option<String>;
+    fn letters(text: &str) -> String {
+        let letter = |it: u8| char::from(b'a' + it % 26);
+        text.bytes().map(letter).collect()
     }
-    assert_eq!(agreement.without_data(&changed), "input of `A` changed");
-    assert_eq!(
-        changed.with_data(),
-        "input of `A` changed in by.ada, by.jo@example.com, items[].card, size"
-    );
-}
-
-#[test]
-fn keys_that_are_made_of_received_data_are_hidden() {
-    let mail = r#"{"mail": "Zebrafish@example.com", "city": "K\u00f6ln", "to": "NL"}"#;
     #[rustfmt::skip]
-    let cases: [(&str, &[&str]); 9] = [
-        (mail, &["zebrafish", "ZEBRAFISH", "zebra", "user_zebrafish", "zebrafishTotal", "Köln", "koln", "nl", "c4111"]),
-        (mail, &["shard_zebraf", "shard_zeb", "shardZe", "myfishes"]),
-        (r#"["Ada\nzebrafish\tBob"]"#, &["user_zebrafish", "user_bob", "userbobs"]),
-        (r#""[\"Ada\\nBob\", \"CORP\\\\tim\"]""#, &["userbobs", "usertims"]),
-        (r#""J\u00fcrgen M\u00fcller""#, &["muller", "mueller", "jurgen"]),
-        (r#""Jos\u00e9 Pe\u00f1a""#, &["pena", "jose"]),
-        ("José Peña, Иванов", &["pena", "ivanov"]),
-        (r#""Li Wu""#, &["lwu", "liw", "LWu"]),
-        (r#"{"pin": 4711}"#, &["ends_711"]),
+    let cases: [(Value, Derive); 6] = [
+        (json!("zebrafish"), reversed),
+        (json!("zebrafish"), |it| Some(format!("shard_{}", &it.as_str()?[..1]))),
+        (json!({ "zebrafish": 1 }), |it| reversed(&json!(it.as_object()?.keys().next()?))),
+        (json!("Иванов"), |it| Some(letters(it.as_str()?))),
+        (json!(4_111_111_111_111_111_u64), |it| Some(letters(&it.to_string()[12..]))),
+        (json!(r#"{"name":"zebrafish"}"#), |it| reversed(&json!(it.as_str()?.split('"').nth(3)?))),
     ];
-    for (received, keys) in cases {
-        for key in keys {
-            let instance = (received, json!({ *key: 1 }), json!({ *key: 2 }));
-            assert_eq!(named_for_two(instance), "", "{key}");
-        }
-    }
-    assert_eq!(named_for_two(with_key(mail, "pageSize")), "by.pageSize");
-}
-
-#[test]
-fn a_key_is_hidden_unless_instances_with_different_data_agree_on_it() {
-    // Nothing recognizes `nqn` as `ada` in ROT13.
-    let [ada, carl] = [with_key("ada", "nqn"), with_key("carl", "pney")];
-    assert_eq!(named([ada.clone()]), "");
-    assert_eq!(named(vec![ada.clone(); 10]), "");
-    assert_eq!(named([ada.clone(), with_key("carl", "nqn")]), "by.nqn");
-
-    let bob = with_key("bob", "nqn");
-    let with = |third| named([ada.clone(), bob.clone(), third]);
-    assert_eq!(with(carl.clone()), "by.*");
-    assert_eq!(with(("", carl.1.clone(), carl.1)), "by.*");
-    assert_eq!(with(("", ada.1.clone(), carl.2)), "by.*");
-}
-
-#[test]
-fn an_object_that_looks_like_a_map_has_its_keys_hidden() {
-    #[rustfmt::skip]
-    let cases = [
-        (json!({ "nqn": 1 }), json!({ "pney": 1 }), "by.*"),
-        (json!({}), json!({ "nqn": 1 }), "by.*"),
-        (json!({ "nqn": 1, "ada": 1 }), json!({ "nqn": 2, "ada": 1 }), "by.*"),
-        (json!({ "nqn": 1, "a@b": 1 }), json!({ "nqn": 2, "a@b": 1 }), "by.*"),
-        (json!([{ "nqn": 1 }, { "pney": 1 }]), json!([{ "nqn": 2 }, { "pney": 1 }]), "by[].*"),
-        (json!({ "ada": { "nqn": 1 } }), json!({ "ada": { "nqn": 2 } }), "by.*"),
-    ];
-    for (old, new, expected) in cases {
-        let instance = ("ada", json!({ "by": old }), json!({ "by": new }));
-        assert_eq!(named_for_two(instance), expected, "{new}");
+    for (received, derive) in cases {
+        let code = |it: &Value| Some(json!({ "size": 2, derive(it)?: true }));
+        let fields = named(&received, &json!({ "size": 1 }), code);
+        assert_eq!(fields, "size, *", "{received}");
     }
 }
 
 #[test]
-fn derived_keys_are_hidden_in_objects_of_every_shape() {
-    type Change = fn(&str) -> [Value; 2];
-    #[rustfmt::skip]
-    let cases: [(Change, &str); 6] = [
-        (|key| [json!({ "all": 1 }), json!({ "all": 1, key: true })], "by.*"),
-        (|key| [json!({ key: 1 }), json!({ "all": 1 })], "by.*"),
-        (|key| [json!({}), json!({ key: 1 })], "by.*"),
-        (|key| [1, 2].map(|it| json!({ key: it, "a@b": 1 })), "by.*"),
-        (|key| [1, 2].map(|it| json!([{ key: it }, { "all": 1 }])), "by[].*"),
-        (|key| [1, 2].map(|it| json!({ key: { "all": it } })), "by.*"),
+fn nothing_is_named_if_the_code_needs_data_that_it_does_not_know() {
+    type Accepts = fn(&str) -> bool;
+    let cases: [(&str, Accepts); 6] = [
+        // A checksum or an encoding.
+        ("emVicmFmaXNo", |it| it == "emVicmFmaXNo"),
+        ("acct4711", |it| it == "acct4711"),
+        // A choice between steps that depends on the word.
+        ("zebrafish", |it| it > "m"),
+        ("zebrafish", |it| it.ends_with('h')),
+        ("zebrafish", |it| it.contains("braf")),
+        ("zebrafish", |it| {
+            it.bytes().map(u32::from).sum::<u32>() % 4 == 2
+        }),
     ];
-    for (change, expected) in cases {
-        let instances = [("zebrafish", "hsifarbez"), ("octopus", "supotco")].map(|(word, key)| {
-            let [old, new] = change(key).map(|it| json!({ "by": it }));
-            (word, old, new)
+    for (word, accepts) in cases {
+        assert!(accepts(word) && !accepts(&mask::substitute(word)), "{word}");
+        let fields = named(&json!(word), &json!({ "size": 1 }), |it| {
+            let key = format!("k{}", &reversed(it)?[2..]);
+            accepts(it.as_str()?).then(|| json!({ "size": 2, key: true }))
         });
-        assert_eq!(named([instances[0].clone()]), "", "{instances:?}");
-        assert_eq!(named(instances.clone()), expected, "{instances:?}");
+        assert_eq!(fields, "", "{word}");
     }
 }
 
 #[test]
-fn instances_without_a_key_do_not_vouch_for_it() {
-    let with = |received, items: [Value; 2]| {
-        let [old, new] = items;
-        (
-            received,
-            json!({ "items": old, "v": 1 }),
-            json!({ "items": new, "v": 2 }),
-        )
-    };
-    let others = ["b", "c", "d", "e"].map(|it| with(it, [Value::Null, Value::Null]));
-    let derived = with("zebrafish", [1, 2].map(|it| json!([{ "hsifarbez": it }])));
-    let received = with(
-        r#"{"alice": 1, "bob": "x"}"#,
-        [1, 2].map(|it| json!({ "alice": it, "bob": "x" })),
-    );
-    for first in [derived, received] {
-        assert_eq!(named([first].into_iter().chain(others.clone())), "v, *");
+fn a_removed_key_is_hidden_because_the_old_code_cannot_be_asked() {
+    let old = json!({ "size": 1, "hsifarbez": true });
+    let fields = named(&json!("zebrafish"), &old, |_| Some(json!({ "size": 2 })));
+    assert_eq!(fields, "size, *");
+}
+
+#[test]
+fn a_search_without_a_result_names_nothing() {
+    let inputs = [1, 2].map(|it| Some(json!({ "size": it })));
+    let changed = |history: &History| ChangedInput::new(history, 0, "A", &inputs);
+    assert!(changed(&history("act:A blob:B")).begin_search().is_none());
+
+    // The code never reaches the step, or the search is interrupted before the data is replaced.
+    for first in ["fail", r#"act:A:{"size":2}"#] {
+        let mut changed = changed(&history_with_input(r#""zebrafish""#, "act:A"));
+        let mut search = changed.begin_search().expect("changed keys");
+        search.observe(&reply(first));
+        changed.end_search(search);
+        assert_eq!(changed.without_data(), "input of `A` changed");
     }
+
+    let words = (0..400).map(|it| format!("{it:03}").replace(['0', '1'], "k"));
+    let fields = Value::from_iter(words.map(|it| (format!("f{it}"), 1)));
+    let knows_all = |it: &Value| (*it == fields).then(|| json!({ "size": 2 }));
+    assert_eq!(named(&fields, &json!({ "size": 1 }), knows_all), "");
 }
 
 #[test]
-fn a_new_key_is_hidden_if_an_unchanged_instance_lacks_it() {
-    let old = json!({ "all": 1 });
-    let gains = |received| {
-        (
-            received,
-            old.clone(),
-            json!({ "all": 1, "hsifarbez": true }),
-        )
-    };
-    let orders = [gains("zebrafish 1"), gains("zebrafish 2")];
-    assert_eq!(named(orders.clone()), "hsifarbez");
-    let unchanged = ("octopus", old.clone(), old.clone());
-    assert_eq!(named(orders.into_iter().chain([unchanged])), "");
-}
-
-#[test]
-fn a_received_field_is_named_once_several_different_records_have_it() {
-    let received = r#"{"currency": "EUR", "amount": 1}"#;
-    let fields = |received, amounts: &[Value]| {
-        let input = |currency, amount| json!({ "currency": currency, "amount": amount });
-        named((amounts.iter()).map(|it| (received, input("EUR", it), input("eur", it))))
-    };
-    let amounts = [1, 2, 3, 4, 5].map(Value::from);
-    assert_eq!(fields(received, &amounts), "currency");
-    assert_eq!(fields(received, &amounts[1..]), "");
-    assert_eq!(fields(received, &[1; 5].map(Value::from)), "");
-    // These may be one customer's map, or one customer's value.
-    assert_eq!(
-        fields(received, &["a", "b", "c", "d", "e"].map(Value::from)),
-        ""
-    );
-    assert_eq!(fields(r#"["currency"]"#, &amounts), "");
-}
-
-#[test]
-fn a_field_is_named_if_an_instance_has_it_without_having_received_it() {
-    assert_eq!(
-        named([with_key("king size", "size"), with_key("twin", "size")]),
-        "by.size"
-    );
+fn results_and_errors_are_masked_and_later_ones_are_left_out() {
+    let order = history("act:A | done:0:secret error:secret act:B | done:1:later");
+    let mut texts = Vec::new();
+    let masked = order.before_step(1).map_received(&mut |it| {
+        texts.push(it.to_owned());
+        "masked".to_owned()
+    });
+    assert_eq!(texts, ["secret", "secret"]);
+    assert_eq!(masked.results()[&0], Some("masked"));
 }
 
 #[test]
 fn a_long_list_is_cut() {
-    let many = Object::from_iter(('a'..='z').map(|it| (it.to_string(), json!(1))));
-    let changed = ChangedInput::new("A", &[json!({}), many.into()].map(Some), None);
+    let many = Map::from_iter(('a'..='z').map(|it| (it.to_string(), json!(1))));
+    let inputs = [json!({}), many.into()].map(Some);
     assert_eq!(
-        changed.with_data(),
+        ChangedInput::new(&history("act:A"), 0, "A", &inputs).with_data(),
         "input of `A` changed in a, b, c, d, e, f, g, h, i, j, …"
     );
 }

@@ -186,19 +186,19 @@ fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
 fn a_changed_input_keeps_its_values_out_of_the_details() {
     let found = findings(r#"act:a:{"size":1}"#, r#"act:a:{"size":2}"#, "").remove(0);
     let mut report = Report::default();
-    for input in ["1", "2"] {
-        let history = crate::testing::history_with_input(input, r#"act:a:{"size":1}"#);
-        report.add(&history, vec![found.clone()]);
-    }
+    report.add(&history(r#"act:a:{"size":1}"#), vec![found.clone()]);
     let details = |report: &Report| report.json(Policy::default())["items"][0]["details"].clone();
     assert_eq!(
         details(&report),
-        json!(["input of `a` changed in size (add --show-data to see all keys and the values)"])
+        json!(["input of `a` changed (add --show-data to see all keys and the values)"])
     );
-    report.add(&history(r#"act:a:{"other":1}"#), Vec::new());
+    let changed = report.changes().remove(0);
+    let mut search = changed.begin_search().expect("a changed key");
+    search.observe(&reply(r#"act:a:{"size":2}"#));
+    changed.end_search(search);
     assert_eq!(
         details(&report),
-        json!(["input of `a` changed (add --show-data to see all keys and the values)"])
+        json!(["input of `a` changed in size (add --show-data to see all keys and the values)"])
     );
     assert_eq!(
         texts(&found, true),
