@@ -14,8 +14,10 @@ use std::collections::BTreeSet;
 use longhaul_types::excerpt;
 use serde_json::Value;
 
+use self::search::Masked;
 pub(crate) use self::search::Search;
 use crate::history::History;
+use crate::verdict::Reply;
 
 /// Maximum number of the changed fields of an input that a report names.
 const FIELDS_MAX: usize = 10;
@@ -48,10 +50,11 @@ pub(crate) struct ChangedInput {
     step: String,
     paths: BTreeSet<Vec<Segment>>,
     keys_left: usize,
+    has_removed_key: bool,
     /// The history before the step, until a search takes it.
     history: Option<History>,
     /// The step's input with other data, once a search has found it.
-    masked: Option<Value>,
+    masked: Option<Masked>,
 }
 
 impl ChangedInput {
@@ -62,6 +65,7 @@ impl ChangedInput {
             step: step.to_owned(),
             paths: BTreeSet::new(),
             keys_left: KEYS_MAX,
+            has_removed_key: false,
             history: None,
             masked: None,
         };
@@ -80,40 +84,63 @@ impl ChangedInput {
         Some(Search::new(history, self.id, self.step.clone()))
     }
 
-    /// Takes the result of the search.
-    pub(crate) fn end_search(&mut self, search: Search) {
-        self.masked = search.into_input();
+    /// Ends the search with the reply to its [last turn](Search::last_turn).
+    pub(crate) fn end_search(&mut self, search: Search, reply: &Reply) {
+        self.masked = search.finish(reply);
     }
 
     /// Describes the change with all keys, as in ``input of `Ship` changed in size, items[].card``.
     pub(crate) fn with_data(&self) -> String {
-        self.described(|_, _| true)
+        self.described(path)
     }
 
     /// Describes the change with `*` for each key that may be data.
     pub(crate) fn without_data(&self) -> String {
-        self.described(|path, key| {
-            looks_like_name(key) && self.masked.as_ref().is_some_and(|it| has_path(it, path))
-        })
+        let described = self.described(|segments| self.masked_path(segments));
+        match self.has_removed_key {
+            true => format!("{described}, and lacks a key that it had"),
+            false => described,
+        }
     }
 
-    /// Describes the change. A path ends with `*` at the first key that `is_named` rejects, given the path up to that key.
-    fn described(&self, is_named: impl Fn(&[Segment], &str) -> bool) -> String {
-        let shown = |segments: &Vec<Segment>| {
-            let mut path = String::new();
-            for (index, segment) in segments.iter().enumerate() {
-                match segment {
-                    Segment::Element => path += "[]",
-                    Segment::Key(key) if is_named(&segments[..=index], key) => {
-                        let key = excerpt::beginning(key, KEY_CHARS_MAX);
-                        path.extend([".", &key.replace(char::is_control, " ")]);
-                    }
-                    Segment::Key(_) => return format!("{path}.{HIDDEN_KEY}"),
-                }
-            }
-            path
+    fn masked_path(&self, segments: &[Segment]) -> String {
+        let Some(masked) = &self.masked else {
+            return String::new();
         };
-        let mut paths = BTreeSet::from_iter(self.paths.iter().map(shown));
+        // The values of the masked input at the path so far.
+        let mut values = vec![&masked.input];
+        let mut named = Vec::new();
+        for segment in segments {
+            let objects = values.iter().filter_map(|it| it.as_object());
+            let (is_named, below) = match segment {
+                Segment::Element => (
+                    true,
+                    values
+                        .iter()
+                        .filter_map(|it| it.as_array())
+                        .flatten()
+                        .collect(),
+                ),
+                Segment::Key(key) => {
+                    let fields = Vec::from_iter(objects.clone().filter_map(|it| it.get(key)));
+                    match !fields.is_empty() && looks_like_name(key) && !masked.may_be_data(key) {
+                        true => (true, fields),
+                        false => (false, objects.flat_map(|it| it.values()).collect()),
+                    }
+                }
+            };
+            values = below;
+            named.push(if is_named {
+                segment.clone()
+            } else {
+                Segment::Key(HIDDEN_KEY.to_owned())
+            });
+        }
+        path(&named)
+    }
+
+    fn described(&self, shown: impl Fn(&[Segment]) -> String) -> String {
+        let mut paths = BTreeSet::from_iter(self.paths.iter().map(|it| shown(it)));
         let has_hidden = paths.remove(&format!(".{HIDDEN_KEY}"));
         paths.remove("");
         let changed = format!("input of `{}` changed", excerpt::of(&self.step));
@@ -137,6 +164,7 @@ impl ChangedInput {
                     let values = [old.get(key), new.get(key)];
                     if values[0] != values[1] && self.keys_left > 0 {
                         self.keys_left -= 1;
+                        self.has_removed_key |= values[1].is_none();
                         self.collect(below(Segment::Key(key.clone())), values);
                     }
                 }
@@ -151,17 +179,15 @@ impl ChangedInput {
     }
 }
 
-fn has_path(value: &Value, path: &[Segment]) -> bool {
-    match (path, value) {
-        ([], _) => true,
-        ([Segment::Key(key), rest @ ..], Value::Object(fields)) => {
-            fields.get(key).is_some_and(|it| has_path(it, rest))
+fn path(segments: &[Segment]) -> String {
+    let shown = segments.iter().map(|segment| match segment {
+        Segment::Element => "[]".to_owned(),
+        Segment::Key(key) => {
+            let key = excerpt::beginning(key, KEY_CHARS_MAX);
+            format!(".{}", key.replace(char::is_control, " "))
         }
-        ([Segment::Element, rest @ ..], Value::Array(items)) => {
-            items.iter().any(|it| has_path(it, rest))
-        }
-        _ => false,
-    }
+    });
+    shown.collect()
 }
 
 fn looks_like_name(key: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Takes histories in batches through both forms, and finds the instance that is to blame for a crash or a silence.
 
 mod completed;
+mod naming;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -126,25 +127,6 @@ impl Check {
             self.name_changed_fields().await?;
         }
         Ok(mem::take(&mut self.report))
-    }
-
-    /// Finds out which changed keys come from the code. This runs last, so that its made-up data cannot affect a finding.
-    async fn name_changed_fields(&mut self) -> Result<(), Error> {
-        for changed in self.report.changes() {
-            let Some(mut search) = changed.begin_search() else {
-                continue;
-            };
-            while let Some(trial) = search.next_trial() {
-                let reply = self.worker.run(&[&trial], Form::Bare).await?.remove(0);
-                // Each further loss would cost a start of the program, or its turn timeout.
-                if matches!(reply, Reply::Lost(_)) {
-                    return Ok(());
-                }
-                search.observe(&reply);
-            }
-            changed.end_search(search);
-        }
-        Ok(())
     }
 
     /// Ends the program, and returns what has been found so far.

@@ -17,6 +17,7 @@ use prost_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::from_export::Export;
+pub(crate) use self::received::Text;
 
 /// The execution id of every turn, because exports have none. SDKs derive at most the ids of sub-orchestrations from it,
 /// which are not compared.

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as ActionType;
 use longhaul_contract::sidecar::{
@@ -280,35 +280,42 @@ fn find_moved(history: &History, asked: &Steps<'_>) -> Option<Finding> {
     reordered
 }
 
-/// Returns the first changed input, or else the first one that has only gained fields.
+/// Returns the first changed input, or else the first one that has only gained fields. It also names the other changed steps.
 fn find_other_input(history: &History, asked: &Steps<'_>) -> Option<Finding> {
-    let mut added = None;
-    for (id, step) in &history.steps() {
-        let (Step::Activity(a) | Step::Child(a), Some(Step::Activity(b) | Step::Child(b))) =
-            (step, asked.get(id))
+    let recorded = history.steps();
+    let changes = recorded.iter().filter_map(|(id, step)| {
+        let (Step::Activity(a) | Step::Child(a), Step::Activity(b) | Step::Child(b)) =
+            (step, asked.get(id)?)
         else {
-            continue;
+            return None;
         };
         if a.input == b.input || canonical(a.input) == canonical(b.input) {
-            continue;
+            return None;
         }
         let values = [a.input, b.input].map(|it| serde_json::from_str::<Value>(it?).ok());
-        let finding = |kind| {
-            let changed = ChangedInput::new(history, *id, a.name, &values);
-            let details = [changed.with_data(), input_change(a.input, b.input)];
-            Finding {
-                changed_input: Some(Box::new(changed)),
-                ..Finding::about(kind, step).with(details.map(Detail::data))
-            }
+        let kind = match &values {
+            [Some(old), Some(new)] if extends(old, new) => Kind::AddedFields,
+            _ => Kind::OtherInput,
         };
-        match &values {
-            [Some(old), Some(new)] if extends(old, new) => {
-                added.get_or_insert_with(|| finding(Kind::AddedFields));
-            }
-            _ => return Some(finding(Kind::OtherInput)),
-        }
-    }
-    added
+        Some((kind, *id, step, [a, b], values))
+    });
+    let (changed, added): (Vec<_>, Vec<_>) = changes.partition(|it| it.0 == Kind::OtherInput);
+    let (kind, id, step, [a, b], values) = changed.first().or(added.first())?;
+    let fields = ChangedInput::new(history, *id, a.name, values);
+    let details = [fields.with_data(), input_change(a.input, b.input)].map(Detail::data);
+    let mut later = BTreeSet::from_iter(changed.iter().map(|(.., [old, _], _)| old.name));
+    later.remove(a.name);
+    let later = Vec::from_iter(later.iter().map(|it| format!("`{}`", excerpt::of(it))));
+    let later = (!later.is_empty()).then(|| {
+        let names = excerpt::message(&later.join(", ")).into_owned();
+        Detail::plain(format!(
+            "The inputs of later steps have changed too: {names}"
+        ))
+    });
+    Some(Finding {
+        changed_input: Some(Box::new(fields)),
+        ..Finding::about(*kind, step).with(details).with(later)
+    })
 }
 
 /// Returns whether `new` equals `old`, apart from additional fields in its objects.

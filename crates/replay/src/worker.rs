@@ -139,6 +139,13 @@ impl Worker {
         self.endpoint.held()
     }
 
+    /// Kills the program, so that the next turn starts it again.
+    pub(crate) async fn stop(&mut self) {
+        if let Some(running) = self.running.take() {
+            running.program.kill().await;
+        }
+    }
+
     /// Runs turns of different instances at once. If one of them crashes or blocks the program, all pending ones are lost.
     pub(crate) async fn run(
         &mut self,

@@ -13,6 +13,7 @@ from durabletask import worker as sdk
 ENDPOINT = os.environ["ENDPOINT"]
 PLAN = json.loads(os.environ["PLAN"])
 seen = set()
+defaults = {}
 
 
 def trace(word):
@@ -73,7 +74,9 @@ def orchestrator(own_name, steps):
                         yield ctx.call_entity(stock, "add")
                         yield ctx.wait_for_external_event(name)
                 case "keyed":
-                    yield ctx.call_activity("Ship", input={"size": name, given[::-1]: name})
+                    # Like shared defaults that are updated by mistake, this keeps the data of earlier turns.
+                    defaults.update({"size": name, given[::-1]: name})
+                    yield ctx.call_activity("Ship", input=dict(defaults))
                 case "throw":
                     raise ValueError("a bug")
                 case "hang":

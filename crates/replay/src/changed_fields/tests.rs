@@ -9,21 +9,41 @@ use crate::testing::{history, history_with_input, reply};
 
 /// Returns the fields that are named by default. `code` returns `None` if it does not reach the step.
 fn named(received: &Value, old: &Value, code: impl Fn(&Value) -> Option<Value>) -> String {
-    let history = history_with_input(&received.to_string(), "act:A");
-    let inputs = [Some(old.clone()), code(received)];
-    let mut changed = ChangedInput::new(&history, 0, "A", &inputs);
+    named_after("act:A", received, old, |input, _| code(input))
+}
+
+/// Does the same for a history with these events. `code` also gets the names of the external events.
+fn named_after(
+    words: &str,
+    received: &Value,
+    old: &Value,
+    code: impl Fn(&Value, &[String]) -> Option<Value>,
+) -> String {
+    let run = |history: &History| {
+        let (mut input, mut events) = (Value::Null, Vec::new());
+        for event in history.turn(Form::Bare).past_events {
+            match event.event_type {
+                Some(EventType::ExecutionStarted(it)) => {
+                    input = serde_json::from_str(&it.input?).ok()?
+                }
+                Some(EventType::EventRaised(it)) => events.push(it.name),
+                _ => {}
+            }
+        }
+        code(&input, &events)
+    };
+    let reply_to = |history: &History| {
+        reply(&run(history).map_or("fail".to_owned(), |it| format!("act:A:{it}")))
+    };
+    let history = history_with_input(&received.to_string(), words);
+    let mut changed = ChangedInput::new(&history, 0, "A", &[Some(old.clone()), run(&history)]);
     let mut search = changed.begin_search().expect("changed keys");
     while let Some(trial) = search.next_trial() {
-        let mut events = trial.turn(Form::Bare).past_events.into_iter();
-        let input = events.find_map(|it| match it.event_type? {
-            EventType::ExecutionStarted(start) => start.input,
-            _ => None,
-        });
-        let input = serde_json::from_str(&input.expect("an input")).expect("JSON");
-        let actions = code(&input).map_or("fail".to_owned(), |it| format!("act:A:{it}"));
-        search.observe(&reply(&actions));
+        search.observe(&reply_to(&trial));
     }
-    changed.end_search(search);
+    if let Some(turn) = search.last_turn() {
+        changed.end_search(search, &reply_to(&turn));
+    }
     let text = changed.without_data();
     let fields = text.trim_start_matches("input of `A` changed");
     fields.trim_start_matches(" in ").to_owned()
@@ -45,6 +65,19 @@ fn fields_of_the_code_are_named_for_a_single_instance() {
     let old = input(&order, 1).expect("an input");
     let fields = named(&order, &old, |it| input(it, 2));
     assert_eq!(fields, "by.*, items[].price, size");
+}
+
+#[test]
+fn a_field_is_named_below_a_key_of_a_map() {
+    let input = |it: &Value, vat: u32| {
+        Some(json!({ "lines": { it.as_str()?: { "vat": vat, reversed(it)?: vat } } }))
+    };
+    let sku = json!("teapot");
+    let old = input(&sku, 1).expect("an input");
+    assert_eq!(
+        named(&sku, &old, |it| input(it, 2)),
+        "lines.*.*, lines.*.vat"
+    );
 }
 
 #[test]
@@ -117,10 +150,46 @@ fn nothing_is_named_if_the_code_needs_data_that_it_does_not_know() {
 }
 
 #[test]
+fn data_in_the_name_of_an_event_is_masked_too() {
+    let approver = json!({ "alice": 1 });
+    let old = json!({ "size": 1 });
+    let fields = named_after(
+        "event:approval_alice act:A",
+        &approver,
+        &old,
+        |it, events| {
+            let user = it.as_object()?.keys().next()?;
+            (events == [format!("approval_{user}")]).then(|| json!({ "size": 2, user: true }))
+        },
+    );
+    assert_eq!(fields, "size, *");
+}
+
+#[test]
+fn a_key_is_hidden_if_it_contains_a_value_that_had_to_stay() {
+    for (received, key) in [
+        (json!("Globex"), "globex"),
+        (json!(47), "age_47"),
+        (json!(["john", "smith"]), "johnsmith"),
+    ] {
+        let code = |it: &Value| (*it == received).then(|| json!({ "size": 2, key: true }));
+        assert_eq!(named(&received, &json!({ "size": 1 }), code), "size, *");
+    }
+}
+
+#[test]
+fn a_key_is_hidden_if_it_is_the_substitute_of_another() {
+    let fields = named(&json!({ "A": 2, "B": 2 }), &json!({}), |it| {
+        Some(it.clone())
+    });
+    assert_eq!(fields, "");
+}
+
+#[test]
 fn a_removed_key_is_hidden_because_the_old_code_cannot_be_asked() {
     let old = json!({ "size": 1, "hsifarbez": true });
     let fields = named(&json!("zebrafish"), &old, |_| Some(json!({ "size": 2 })));
-    assert_eq!(fields, "size, *");
+    assert_eq!(fields, "size, *, and lacks a key that it had");
 }
 
 #[test]
@@ -134,7 +203,8 @@ fn a_search_without_a_result_names_nothing() {
         let mut changed = changed(&history_with_input(r#""zebrafish""#, "act:A"));
         let mut search = changed.begin_search().expect("changed keys");
         search.observe(&reply(first));
-        changed.end_search(search);
+        assert!(search.last_turn().is_none());
+        changed.end_search(search, &reply(r#"act:A:{"size":2}"#));
         assert_eq!(changed.without_data(), "input of `A` changed");
     }
 
@@ -148,7 +218,7 @@ fn a_search_without_a_result_names_nothing() {
 fn results_and_errors_are_masked_and_later_ones_are_left_out() {
     let order = history("act:A | done:0:secret error:secret act:B | done:1:later");
     let mut texts = Vec::new();
-    let masked = order.before_step(1).map_received(&mut |it| {
+    let masked = order.before_step(1).map_received(&mut |it, _| {
         texts.push(it.to_owned());
         "masked".to_owned()
     });

@@ -6,6 +6,15 @@ use prost::Message;
 
 use super::{History, Step};
 
+/// The kind of a text in a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Text {
+    /// A payload, error message, tag or parent ID.
+    Data,
+    /// The name of an external event. The code cannot read it, but may build it from data.
+    EventName,
+}
+
 impl History {
     /// Returns the size of the events.
     pub(crate) fn bytes(&self) -> usize {
@@ -25,14 +34,16 @@ impl History {
         }
     }
 
-    /// Returns a copy in which `map` has replaced each payload, error message, tag and parent ID that the code can read.
-    /// Stack traces and the properties of errors are removed.
-    pub(crate) fn map_received(&self, map: &mut dyn FnMut(&str) -> String) -> Self {
+    /// Returns a copy in which `map` has replaced each [`Text`]. Stack traces and the properties of errors are removed.
+    pub(crate) fn map_received(&self, map: &mut dyn FnMut(&str, Text) -> String) -> Self {
         let mut history = self.clone();
         let events = history.events.iter_mut();
         for event in events.filter_map(|it| it.event_type.as_mut()) {
             for text in received_texts(event) {
-                *text = map(text);
+                *text = map(text, Text::Data);
+            }
+            if let EventType::EventRaised(it) = event {
+                it.name = map(&it.name, Text::EventName);
             }
         }
         history

@@ -167,6 +167,16 @@ fn a_changed_input_counts_only_if_all_steps_match() {
 }
 
 #[test]
+fn a_changed_input_names_the_later_steps_that_have_changed_too() {
+    let order = history("act:A:x act:B:x act:C:x act:A:x act:D:x");
+    let found = changed_input(&order, &reply("act:A:y act:B:y act:C:x act:A:y act:D:y"));
+    assert_eq!(
+        texts(&found.expect("a changed input"), false),
+        ["The inputs of later steps have changed too: `B`, `D`"]
+    );
+}
+
+#[test]
 fn of_two_endings_a_nondeterminism_error_or_else_the_first_counts() {
     for (words, kind) in [
         ("end fail", Kind::Ends),
@@ -194,8 +204,9 @@ fn a_changed_input_keeps_its_values_out_of_the_details() {
     );
     let changed = report.changes().remove(0);
     let mut search = changed.begin_search().expect("a changed key");
-    search.observe(&reply(r#"act:a:{"size":2}"#));
-    changed.end_search(search);
+    let unaffected = reply(r#"act:a:{"size":2}"#);
+    search.observe(&unaffected);
+    changed.end_search(search, &unaffected);
     assert_eq!(
         details(&report),
         json!(["input of `a` changed in size (add --show-data to see all keys and the values)"])
