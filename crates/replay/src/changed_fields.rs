@@ -3,6 +3,7 @@
 //! JSON does not tell the name of a field from the key of a map, such as a customer's name, and code can derive a key
 //! from data beyond recognition. But an orchestration is deterministic, so all its data comes from its history. A key is
 //! therefore named by default only if the code also produces it from a history with other data, which a [`Search`] finds.
+//! The key must also have changed in every affected instance, because the program may know some data, such as its tenants.
 
 mod mask;
 mod search;
@@ -51,6 +52,8 @@ pub(crate) struct ChangedInput {
     paths: BTreeSet<Vec<Segment>>,
     keys_left: usize,
     has_removed_key: bool,
+    /// The keys of the paths that have changed in all instances with the same finding.
+    shared_keys: BTreeSet<String>,
     /// The history before the step, until a search takes it.
     history: Option<History>,
     /// The step's input with other data, once a search has found it.
@@ -66,6 +69,7 @@ impl ChangedInput {
             paths: BTreeSet::new(),
             keys_left: KEYS_MAX,
             has_removed_key: false,
+            shared_keys: BTreeSet::new(),
             history: None,
             masked: None,
         };
@@ -76,6 +80,11 @@ impl ChangedInput {
             changed.history = Some(before).filter(|it| it.bytes() <= HISTORY_BYTES_MAX);
         }
         changed
+    }
+
+    /// Hides the keys that have not changed in another instance with the same finding.
+    pub(crate) fn compare_with(&mut self, other: &Self) {
+        self.shared_keys.retain(|it| other.shared_keys.contains(it));
     }
 
     /// Returns the search that tells which keys can be named, unless there is none or it was returned before.
@@ -123,7 +132,8 @@ impl ChangedInput {
                 ),
                 Segment::Key(key) => {
                     let fields = Vec::from_iter(objects.clone().filter_map(|it| it.get(key)));
-                    match !fields.is_empty() && looks_like_name(key) && !masked.may_be_data(key) {
+                    let is_field = self.shared_keys.contains(key) && looks_like_name(key);
+                    match is_field && !fields.is_empty() && !masked.may_be_data(key) {
                         true => (true, fields),
                         false => (false, objects.flat_map(|it| it.values()).collect()),
                     }
@@ -164,6 +174,7 @@ impl ChangedInput {
                     let values = [old.get(key), new.get(key)];
                     if values[0] != values[1] && self.keys_left > 0 {
                         self.keys_left -= 1;
+                        self.shared_keys.insert(key.clone());
                         self.has_removed_key |= values[1].is_none();
                         self.collect(below(Segment::Key(key.clone())), values);
                     }

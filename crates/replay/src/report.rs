@@ -420,6 +420,11 @@ impl Report {
         if section.groups.len() >= GROUPS_MAX && !section.groups.contains_key(&key) {
             return;
         }
+        let known = section.groups.get_mut(&key);
+        let first = known.and_then(|it| it.finding.changed_input.as_mut());
+        if let (Some(first), Some(other)) = (first, &finding.changed_input) {
+            first.compare_with(other);
+        }
         let group = section.groups.entry(key).or_insert(Group {
             orchestration,
             finding,

@@ -211,6 +211,13 @@ fn a_changed_input_keeps_its_values_out_of_the_details() {
         details(&report),
         json!(["input of `a` changed in size (add --show-data to see all keys and the values)"])
     );
+    // Another instance lacks the key, so it may be the name of a tenant that the program knows.
+    let other = findings(r#"act:a:{"other":1}"#, r#"act:a:{"other":2}"#, "");
+    report.add(&history(r#"act:a:{"other":1}"#), other);
+    assert_eq!(
+        details(&report),
+        json!(["input of `a` changed (add --show-data to see all keys and the values)"])
+    );
     assert_eq!(
         texts(&found, true),
         ["input of `a` changed in size", r#"{"size":1} → {"size":2}"#]
