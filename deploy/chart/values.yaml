@@ -114,11 +114,9 @@ persistence:
   whenScaled: Retain
   whenDeleted: Retain
 
-# Graceful shutdown timeouts, in seconds. A pod stops as soon as both steps are done.
+# Graceful shutdown. Workers keep their running activities while a pod restarts.
 stopping:
-  # Time for workers to finish their running activities. Activities that take longer run again.
-  activities: 30
-  # Time for other nodes to take over the pod's data when you scale down.
+  # Seconds for other nodes to take over the pod's data when you scale down.
   replicas: 600
 
 resources:

@@ -225,7 +225,7 @@ class Rig(ExitStack):
         nodes = [BackupNode(self.directory, name) for name in names]
         for node in nodes:
             node.configure(list(nodes))
-            node.set({"backup.interval": "1s", "node.shutdown_grace": "1s", "hubs.manage_over_rpc": "true", **(settings or {})})
+            node.set({"backup.interval": "1s", "hubs.manage_over_rpc": "true", **(settings or {})})
             self.callback(node.kill)
         return nodes
 

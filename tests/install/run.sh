@@ -261,7 +261,7 @@ stop_waits_for_activities() {
     local activity began=$SECONDS
     on_machine bash -ec "
         mkdir -p /etc/systemd/system/longhaul.service.d
-        printf '[Service]\nTimeoutStopSec=$STOP_TIMEOUT_S\nEnvironment=LONGHAUL_NODE__SHUTDOWN_GRACE=60s\n' \
+        printf '[Service]\nTimeoutStopSec=$STOP_TIMEOUT_S\n' \
             >/etc/systemd/system/longhaul.service.d/stop.conf
         systemctl daemon-reload
         systemctl restart longhaul"
@@ -364,7 +364,7 @@ other_nodes_start() {
     for node in n2 n3; do
         on_machine sed --in-place "s|/etc/longhaul|/root/three/$node|g" "three/$node/longhaul.toml"
         on_machine systemd-run --unit "longhaul-$1-$node" --setenv LONGHAUL_LISTEN__METRICS=off \
-            --setenv LONGHAUL_LISTEN__DASHBOARD=off --setenv LONGHAUL_NODE__SHUTDOWN_GRACE=0s \
+            --setenv LONGHAUL_LISTEN__DASHBOARD=off \
             longhaul server --config "/root/three/$node/longhaul.toml" --data "/root/$1-$node" --port "$port"
         port=$((port + 10))
     done

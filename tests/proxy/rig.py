@@ -57,8 +57,6 @@ class Node(ConfiguredServer):
         self.configuration.write_text(self.configuration.read_text().replace(PLACE, str(place)))
         self.environment = {
             "LONGHAUL_NODE__DATA_DIR": str(self.data),
-            # Clients here notice at once that a node stops.
-            "LONGHAUL_NODE__SHUTDOWN_GRACE": "1s",
             # All nodes share one machine.
             "LONGHAUL_LISTEN__GRPC": f"{self.host}:8080",
             "LONGHAUL_LISTEN__PEERS": f"{self.host}:8081",

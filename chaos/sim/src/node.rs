@@ -92,7 +92,6 @@ pub(crate) fn config(plan: &Plan) -> Config {
     config.storage.instance_memory =
         bytes((plan.record_cache_bytes as u64).saturating_mul(plan.partitions.into()));
     config.work_items.early_turns = plan.early_turns;
-    config.work_items.orchestration_lease_max = Duration::from_secs(30);
     config.work_items.entity_lease_max = Duration::from_secs(30);
     if plan.has_mismatches {
         config.hubs.on_code_mismatch = OnCodeMismatch::Hold;
@@ -192,6 +191,7 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
     let (world, plan, sabotage) = (world.clone(), world.plan(), world.sabotage());
     Components {
         partition: longhaul_partition::Config {
+            turn_lease_max: Duration::from_secs(30),
             entries_in_flight_max: plan.entries_in_flight_max,
             risks_stale_early_turns: plan.risks_stale_early_turns,
             entry_commands_max: plan.entry_commands_max,

@@ -49,11 +49,14 @@ impl Key {
 
     /// Returns the environment variable that sets it.
     pub(super) fn variable(&self) -> String {
-        format!(
-            "{VARIABLE_PREFIX}{}",
-            self.path.to_ascii_uppercase().replace('.', "__")
-        )
+        variable(self.path)
     }
+}
+
+/// Returns the environment variable for the path of a key.
+pub(super) fn variable(path: &str) -> String {
+    let name = path.to_ascii_uppercase().replace('.', "__");
+    format!("{VARIABLE_PREFIX}{name}")
 }
 
 /// Prefix of Longhaul's environment variables.

@@ -20,6 +20,7 @@ mod misspelt;
 mod otel;
 mod problem;
 mod release;
+mod removed;
 mod retention;
 mod settings;
 mod sources;

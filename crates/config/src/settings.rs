@@ -16,8 +16,6 @@ use crate::{
     OwnAge, Peer, Release, SignIn, TraceUrl,
 };
 
-/// The longest `node.shutdown_grace`.
-pub const SHUTDOWN_GRACE_MAX: Duration = Duration::from_secs(60 * 60);
 /// About the memory that an idle node needs.
 pub const MEMORY_LIMIT_MIN: ByteCount = ByteCount::mib(64);
 /// Expired leases are detected only this often, so a shorter limit would have no effect.
@@ -39,12 +37,6 @@ settings! {
         /// Directory for all durable data: the node's identity, write-ahead log and state. Only one process can use it
         /// at a time. Never move it between nodes.
         data_dir: PathBuf = "longhaul-data";
-        /// How long a graceful shutdown waits for workers to finish their work items. In a cluster, the node also waits
-        /// this long for instances that its clients are waiting on. The process exits at most 2 seconds later. Make
-        /// sure that your service manager allows enough time: by default, Docker kills the process after 10 seconds,
-        /// Kubernetes after 30 and systemd after 90. With `Type=notify`, which the packaged service uses, the systemd
-        /// timeout is extended automatically.
-        shutdown_grace: Duration = "5s", at_most(humantime::format_duration(SHUTDOWN_GRACE_MAX));
         /// Whether a node that was removed from its cluster rejoins as a new node at startup. The old data is kept for
         /// a day in a `gone-…` subdirectory of the data directory. If `false`, a removed node fails to start.
         rejoin: bool = false;
@@ -279,23 +271,13 @@ settings! {
 
     /// Work item delivery, leases and redelivery.
     work_items: WorkItems {
-        /// How long a worker can hold an orchestration turn before the turn is redelivered. This protects against
-        /// workers that silently lose a turn. `0s` means no limit.
-        orchestration_lease_max: Duration = "10m", zero_or_at_least(LEASE_MIN);
-        /// How long a worker can hold an activity before the activity is redelivered. If the original worker is still
-        /// running it, the activity runs twice. With `0s`, the lease lasts as long as the worker's stream is open.
-        activity_lease_max: Duration = "0s", zero_or_at_least(LEASE_MIN);
         /// How long a worker can hold a batch of entity operations before the batch is redelivered. `0s` means no
         /// limit.
         entity_lease_max: Duration = "0s", zero_or_at_least(LEASE_MIN);
         /// How long to wait for a possibly frozen worker before another worker can take over its orchestration turn.
         /// This is safe because turns have no side effects. The wait doubles each time the same turn is taken over.
-        /// With `0s`, only `orchestration_lease_max` applies.
+        /// With `0s`, a turn is redelivered only after 10 minutes.
         orchestration_patience: Duration = "10s";
-        /// How long a worker keeps its activities and entity operations after closing its stream while staying
-        /// connected. SDKs do this during a graceful shutdown. Behind a proxy that keeps upstream connections open, a
-        /// crashed worker looks the same, so its work is redelivered only after this delay.
-        closed_stream_grace: Duration = "30s";
         /// Whether to dispatch an orchestration's next turn before the result or event that triggered it is stored.
         /// Both writes then share one disk sync, which delays the result by at most 20 ms. The worker's decisions never
         /// take effect before the result is committed.

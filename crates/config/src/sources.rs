@@ -226,6 +226,9 @@ impl Loaded {
                             }
                         }
                     }
+                    None if let Some(advice) = super::removed::advice(&name_path) => {
+                        problems.push(Problem(format!("{origin}: {advice}")));
+                    }
                     None => {
                         let keys = keys::all().map(|key| key.path.to_owned());
                         problems.push(unknown(&origin, &name_path, keys));
@@ -263,6 +266,9 @@ impl Loaded {
             }
             match keys::all().find(|key| key.variable() == *variable) {
                 Some(key) => self.set_variable(key, variable, value, problems),
+                None if let Some(advice) = super::removed::advice(variable) => {
+                    problems.push(Problem(format!("the environment variable {advice}")));
+                }
                 None => problems.push(Problem(format!(
                     "the environment variable {variable} is not a known setting{}",
                     did_you_mean(variable, keys::all().map(Key::variable))

@@ -201,12 +201,12 @@ fn unknown_keys_are_named_with_their_line_and_the_nearest() {
 #[test]
 fn bad_values_are_named_with_their_location_and_what_is_expected() {
     check_problems(
-        "[node]\nshutdown_grace = \"5 parsecs\"\n",
+        "[grpc]\nbusy_timeout = \"5 parsecs\"\n",
         &[],
-        &[&["line 2", "node.shutdown_grace", "\"5 parsecs\"", "500ms"]],
+        &[&["line 2", "grpc.busy_timeout", "\"5 parsecs\"", "500ms"]],
     );
     check_problems(
-        "[node]\nshutdown_grace = 5\n",
+        "[grpc]\nbusy_timeout = 5\n",
         &[],
         &[&["line 2", "5 is not a duration"]],
     );
@@ -294,9 +294,21 @@ fn broken_relations_name_both_sides_and_their_origins() {
 }
 
 #[test]
+fn removed_settings_are_rejected_with_advice() {
+    check_problems(
+        "[work_items]\nactivity_lease_max = \"1h\"\n",
+        &[("LONGHAUL_NODE__SHUTDOWN_GRACE", "1h")],
+        &[
+            &["line 2", "was removed", "longhaul queue set"],
+            &["LONGHAUL_NODE__SHUTDOWN_GRACE was removed", "delete it"],
+        ],
+    );
+}
+
+#[test]
 fn limits_are_checked_and_named() {
     for (file, part) in [
-        ("[node]\nshutdown_grace = \"2h\"\n", "at most 1h"),
+        ("[wal]\nsync_delay = \"2s\"\n", "at most 1s"),
         ("[cluster]\npartitions = 6\n", "power of two"),
         ("[cluster]\npartitions = 2048\n", "power of two"),
         ("[grpc]\nconnections_max = 0\n", "at least 1"),
@@ -332,7 +344,7 @@ fn limits_are_checked_and_named() {
         ("[limits]\npending_events = 0\n", "limits.pending_events ("),
         ("[limits]\nwork_items_per_stream = 0\n", "at least 1"),
         (
-            "[work_items]\nactivity_lease_max = \"1s\"\n",
+            "[work_items]\nentity_lease_max = \"1s\"\n",
             "at least 15s, or 0s",
         ),
         ("[work_items]\npark_retry = \"1s\"\n", "at least 60s"),

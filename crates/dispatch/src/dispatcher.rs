@@ -28,6 +28,7 @@ mod ready_work;
 mod redelivery;
 mod responses;
 mod slow_workers;
+mod superseded;
 mod takeover;
 mod task_queues;
 
@@ -40,7 +41,8 @@ pub use self::components::QueueWork;
 pub use self::extended_sessions::Continued;
 pub use self::held_items::{HeldItems, NextMismatch};
 pub use self::ready_work::Activities;
-pub use self::takeover::{RECONNECT_MAX, Takeover};
+pub use self::superseded::Superseded;
+pub use self::takeover::{RECONNECT_MAX, Takeover, UNSEEN_MAX};
 use crate::lease::{Lease, Stalls};
 use crate::queue::tracker::ItemState;
 use crate::queue::{End, Entry, ReadyQueue};

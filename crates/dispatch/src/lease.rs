@@ -1,8 +1,9 @@
-//! Leases of work items. A lease lasts as long as the stream that got the item.
+//! Leases of work items. A lease lasts as long as the worker that got the item is known to be alive.
 //!
 //! Only the [`LeaseTable`] changes a lease. Other components get shared references, and leases that have ended.
 
 pub(crate) mod batch_limits;
+pub(crate) mod doubt;
 pub(crate) mod fingerprint;
 pub(crate) mod history_fetch;
 mod parts;
@@ -27,6 +28,7 @@ use longhaul_limiter::Account;
 use longhaul_types::{ExecutionId, HubId, Timestamp};
 use tokio::time::Instant;
 
+use self::doubt::Doubt;
 pub use self::parts::{PartialTooLarge, Parts};
 pub use self::session::Asked;
 use self::session::Session;
@@ -39,7 +41,7 @@ use crate::{Class, HistoryFetch, Item, StreamState, WorkKind};
 pub struct LeaseId {
     /// Counts the leases of one leader. The upper bits identify the leader.
     pub number: u64,
-    /// Random, except for an activity. Then it is the activity's fingerprint, by which later leaders recognise it.
+    /// Random for a turn. For an activity or a batch, it is the fingerprint by which later leaders recognize the work.
     pub nonce: u64,
 }
 
@@ -92,6 +94,8 @@ pub(crate) struct Lease {
     pub(crate) is_offered: bool,
     /// Whether its worker has neither completed nor abandoned it, and so may still do that.
     pub(crate) owes_response: bool,
+    /// Set if its worker may have dropped the result.
+    pub(crate) doubt: Option<Box<Doubt>>,
     parts: Parts<TurnResponse>,
     session: Session,
 }
@@ -151,6 +155,7 @@ impl Lease {
             committing: 0,
             is_offered: false,
             owes_response: true,
+            doubt: None,
             parts: Parts::default(),
             session: Session::default(),
         }
@@ -183,6 +188,11 @@ impl Lease {
         }
     }
 
+    /// Returns whether running its item has effects, so that the lease outlasts its leader and its worker's node.
+    pub(crate) fn has_effects(&self) -> bool {
+        matches!(self.body, Body::Activity { .. } | Body::Batch(_))
+    }
+
     pub(crate) fn is_lost(&self) -> bool {
         matches!(self.holder, Holder::Lost)
     }
@@ -213,6 +223,9 @@ impl Lease {
             return;
         };
         stream.responded_at.store(now.seconds, Ordering::Relaxed);
+        if self.has_effects() {
+            stream.run_times.record(self, now.since(self.since));
+        }
         if self.delivery.is_of_fan_out {
             let mut short = stream.short_activities.lock();
             short.record(&self.class.name, now.since(self.since));

@@ -50,6 +50,7 @@ mod stream_leases;
 mod stream_state;
 mod tokenless;
 mod waits;
+mod worker_identity;
 mod worker_streams;
 
 pub use claimable::Claimable;
@@ -57,7 +58,7 @@ pub use claimed::{ActivityOut, Claimed};
 pub use command_target::CommandTarget;
 pub use dispatcher::{
     Activities, ClaimRequest, Continued, Dispatcher, HeldItems, LeaderTerm, NextMismatch,
-    QueueWork, RECONNECT_MAX, Served, Settled, Takeover,
+    QueueWork, RECONNECT_MAX, Served, Settled, Superseded, Takeover, UNSEEN_MAX,
 };
 use early::EarlyTurns;
 use effects::Effects;
@@ -69,6 +70,7 @@ pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, i
 pub use holds::Holds;
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
 use lease::batch_limits::BatchLimits;
+pub use lease::doubt::{RunName, RunTimes, Runs};
 pub use lease::history_fetch::HistoryFetch;
 pub use lease::redelivery_policy::RedeliveryPolicy;
 pub use lease::suspicion::Suspicion;
@@ -105,8 +107,10 @@ pub use stream_state::{
 };
 pub use tokenless::{Attribution, Tokenless, TokenlessResponse};
 use waits::{Urgency, Wait};
+pub use worker_identity::WorkerIdentity;
 pub use worker_streams::{
-    HostedPartition, Probe, Reminder, StreamView, WeakWorkerStreams, WorkerStream, WorkerStreams,
+    HostedPartition, Probe, Reconnects, Reminder, StreamView, WeakWorkerStreams, WorkerStream,
+    WorkerStreams,
 };
 
 /// Identifies a work item.

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use longhaul_engine::batch::take_batch_up_to;
+use longhaul_engine::batch::{BatchContext, take_batch_up_to};
 use longhaul_engine::dispatch::{self as engine_dispatch, Turn, TurnContext, turn_longer_than};
 use longhaul_engine::instance::{Activity, InboxMessage};
 use longhaul_engine::lists::map;
 use longhaul_engine::{InstanceKey, Now, TableFault, Tables};
-use longhaul_types::Timestamp;
+use longhaul_types::{Timestamp, limits};
 
 use crate::lease::{Body, fingerprint};
 use crate::{ActivityOut, Capabilities, Claimed, Class, Item, LeaseId, Suspicion};
@@ -87,7 +87,7 @@ pub(crate) fn take(
             };
             let body = Body::Batch(Arc::new(batch.context.clone()));
             let claimed = Claimed::Batch {
-                token: token(None),
+                token: token(Some(fingerprint::of_batch(&batch.context))),
                 batch: Box::new(batch),
             };
             Ok(Some((body, claimed)))
@@ -110,6 +110,21 @@ pub(crate) fn take(
             Ok(Some((body, claimed)))
         }
     }
+}
+
+/// Returns the batch that an earlier leader leased under `id`, or `None` if the entity no longer begins with its operations.
+pub(crate) fn delivered_batch(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    id: LeaseId,
+) -> Result<Option<BatchContext>, TableFault> {
+    // A leader of release 0.5 draws a random number, which hardly ever is that of a batch.
+    let operations = usize::try_from(fingerprint::number(id.nonce)).unwrap_or(usize::MAX);
+    if operations > limits::ENTITY_BATCH_OPERATIONS_MAX {
+        return Ok(None);
+    }
+    let context = take_batch_up_to(tables, key, operations)?.map(|it| it.context);
+    Ok(context.filter(|it| fingerprint::of_batch(it) == id.nonce))
 }
 
 /// Returns the activity that an earlier leader leased under `id`, or `None` if its result is no longer wanted.

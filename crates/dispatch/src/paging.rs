@@ -181,7 +181,11 @@ impl<'a> Pager<'a> {
             return Ok(());
         };
         let is_wanted = |class: &RowClass| {
-            activities == Activities::Offered || class.work_kind() != Some(WorkKind::Activity)
+            activities == Activities::Offered
+                || !matches!(
+                    class.work_kind(),
+                    Some(WorkKind::Activity | WorkKind::Entity)
+                )
         };
         self.with_windows(|windows, queues| windows.read(&*index, limit, is_wanted, queues))
     }

@@ -1,32 +1,38 @@
 //! Leases that worker streams of this node hold, and that no leader on this node knows. They were given by leaders on
 //! other nodes, or by one on this node that no longer leads. The next leader of their partition takes them over instead
 //! of offering the work again.
+//!
+//! Every node also keeps the leases of workers whose node has stopped, because such a worker may reconnect to any of them.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use longhaul_engine::InstanceKey;
 use longhaul_types::HashRange;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::lease::fingerprint;
-use super::{EncodedItem, LeaseId, RECONNECT_MAX, WorkKind};
+use super::lease::{Holder, Lease, fingerprint};
+use super::{EncodedItem, LeaseId, WorkKind, WorkerIdentity};
 use crate::lease::token::Tokens;
 
 /// Maximum number of leases that are remembered because they ended before they were added. If there are more, all of
 /// them are forgotten.
 const ENDED_MAX: usize = 4_096;
 
-/// A lease of an activity that an earlier leader gave. A new leader offers all other work again.
+/// A lease of an activity or a batch, as nodes report it to a leader. A new leader offers turns again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamLease {
-    /// The instance that scheduled the activity.
+    /// The instance that scheduled the activity, or the entity of the batch.
     pub key: InstanceKey,
     /// The lease.
     pub id: LeaseId,
-    /// The worker that has the activity.
+    /// The worker that has the item.
     pub holder: LeaseHolder,
+    /// How long the lease may still last, if its worker may have dropped the result while a node was down.
+    pub doubt_max: Option<Duration>,
 }
 
 /// The worker that holds a lease.
@@ -34,21 +40,31 @@ pub struct StreamLease {
 pub enum LeaseHolder {
     /// It is connected by the stream with this number.
     Stream(u64),
-    /// Its node has stopped. It may complete the activity through another node until then.
+    /// Its node has stopped. It may complete the item through another node until then.
     Reconnecting {
         /// When the item is offered to other workers.
         until: Instant,
+        /// The worker whose next stream gets the lease; `None` if no stream does.
+        worker: Option<WorkerIdentity>,
     },
 }
 
 impl LeaseHolder {
-    /// Returns the holder of the lease after the node of its stream has stopped.
-    pub(crate) fn without_stream(self) -> Self {
-        match self {
-            Self::Stream(_) => Self::Reconnecting {
-                until: Instant::now() + RECONNECT_MAX,
+    /// Combines two reports of one lease. Reports of a stop arrive late and from several nodes, and only some know the worker.
+    fn updated(self, report: Self) -> Self {
+        match (self, report) {
+            (_, Self::Stream(_)) => report,
+            (Self::Stream(_), Self::Reconnecting { .. }) => self,
+            (
+                Self::Reconnecting { until, worker },
+                Self::Reconnecting {
+                    until: reported,
+                    worker: named,
+                },
+            ) => Self::Reconnecting {
+                until: until.max(reported),
+                worker: named.or(worker),
             },
-            Self::Reconnecting { .. } => self,
         }
     }
 }
@@ -70,6 +86,44 @@ struct Entries {
 type AliasEntry = (InstanceKey, u32, u64);
 
 impl StreamLease {
+    /// Returns a leader's lease if it has effects, and no other node knows it.
+    pub(crate) fn of(lease: &Lease) -> Option<Self> {
+        let holder = match lease.holder {
+            Holder::Connected(ref it) if it.origin.is_none() => LeaseHolder::Stream(it.id),
+            Holder::Reconnecting { until } => LeaseHolder::Reconnecting {
+                until,
+                worker: None,
+            },
+            Holder::Connected(_) | Holder::Lost => return None,
+        };
+        lease.has_effects().then(|| Self {
+            key: lease.item.key().clone(),
+            id: lease.id,
+            holder,
+            doubt_max: lease.doubt.as_ref().map(|it| it.max),
+        })
+    }
+
+    /// Returns the kind of its work.
+    pub(crate) fn kind(&self) -> WorkKind {
+        match self.key.id.is_entity() {
+            true => WorkKind::Entity,
+            false => WorkKind::Activity,
+        }
+    }
+
+    /// Returns the worker that gets it back when it reconnects.
+    pub(crate) fn awaited(&self) -> Option<WorkerIdentity> {
+        match self.holder {
+            LeaseHolder::Reconnecting { worker, .. } => worker,
+            LeaseHolder::Stream(_) => None,
+        }
+    }
+
+    fn has_expired(&self, now: Instant) -> bool {
+        matches!(self.holder, LeaseHolder::Reconnecting { until, .. } if until <= now)
+    }
+
     fn alias_entry(&self) -> AliasEntry {
         (
             self.key.clone(),
@@ -81,9 +135,17 @@ impl StreamLease {
 
 impl Entries {
     fn insert(&mut self, lease: StreamLease) {
-        self.remove(lease.id.number);
-        self.by_alias.insert(lease.alias_entry());
-        self.held.insert(lease.id.number, lease);
+        match self.held.entry(lease.id.number) {
+            Entry::Occupied(mut known) => {
+                let known = known.get_mut();
+                known.holder = known.holder.updated(lease.holder);
+                known.doubt_max = lease.doubt_max.or(known.doubt_max);
+            }
+            Entry::Vacant(place) => {
+                self.by_alias.insert(lease.alias_entry());
+                place.insert(lease);
+            }
+        }
     }
 
     /// Returns whether the lease was held.
@@ -100,14 +162,17 @@ impl Entries {
 }
 
 impl StreamLeases {
-    /// Adds the leases of the activities among the items that a leader on another node has leased to a stream.
+    /// Adds the leases of the activities and batches among the items that a leader on another node has leased to a stream.
     pub(crate) fn add_items(&self, stream: u64, items: &[EncodedItem]) {
-        let activities = items.iter().filter(|item| item.kind == WorkKind::Activity);
-        let leases = activities.filter_map(|item| {
+        let with_effects = items
+            .iter()
+            .filter(|item| item.kind != WorkKind::Orchestration);
+        let leases = with_effects.filter_map(|item| {
             Some(StreamLease {
                 key: item.key.clone(),
                 id: Tokens::named_lease(&item.token)?,
                 holder: LeaseHolder::Stream(stream),
+                doubt_max: None,
             })
         });
         self.add(leases);
@@ -156,13 +221,44 @@ impl StreamLeases {
         }
     }
 
-    /// Keeps the leases of a stream that ends with its node for the worker's next stream, on another node.
-    pub(crate) fn reconnect_stream(&self, stream: u64) {
+    /// Keeps the leases of a stream that ends with its node for another holder.
+    pub(crate) fn reconnect_stream(&self, stream: u64, holder: LeaseHolder) {
         let of_stream = LeaseHolder::Stream(stream);
         let mut entries = self.0.lock();
         let leases = entries.held.values_mut();
         for lease in leases.filter(|lease| lease.holder == of_stream) {
-            lease.holder = of_stream.without_stream();
+            lease.holder = holder;
+        }
+    }
+
+    /// Gives a stream the leases that wait for its worker. Returns all its leases that are in doubt, oldest first.
+    pub(crate) fn resume(
+        &self,
+        worker: WorkerIdentity,
+        stream: u64,
+        doubt_max: Duration,
+    ) -> Vec<StreamLease> {
+        let (now, of_stream) = (Instant::now(), LeaseHolder::Stream(stream));
+        let mut entries = self.0.lock();
+        entries.remove_all(|lease| lease.has_expired(now));
+        let leases = entries.held.values_mut();
+        for lease in leases.filter(|it| it.awaited() == Some(worker)) {
+            (lease.holder, lease.doubt_max) = (of_stream, Some(doubt_max));
+        }
+        drop(entries);
+        self.matching(|it| it.holder == of_stream && it.doubt_max.is_some())
+    }
+
+    /// Returns the leases that have returned to streams of this node, oldest first.
+    pub(crate) fn returned(&self) -> Vec<StreamLease> {
+        self.matching(|it| matches!(it.holder, LeaseHolder::Stream(_)) && it.doubt_max.is_some())
+    }
+
+    /// Returns until when a lease waits for its worker.
+    pub(crate) fn awaited_until(&self, number: u64) -> Option<Instant> {
+        match self.0.lock().held.get(&number)?.holder {
+            LeaseHolder::Reconnecting { until, .. } => Some(until),
+            LeaseHolder::Stream(_) => None,
         }
     }
 
@@ -186,14 +282,13 @@ impl StreamLeases {
     #[must_use]
     pub fn in_range(&self, range: HashRange) -> Vec<StreamLease> {
         let now = Instant::now();
-        let mut entries = self.0.lock();
-        entries.remove_all(|lease| match lease.holder {
-            LeaseHolder::Stream(_) => false,
-            LeaseHolder::Reconnecting { until } => until <= now,
-        });
-        let leases = entries.held.values();
-        let of_it = leases.filter(|it| range.covers(it.key.hashed()));
-        let mut leases: Vec<StreamLease> = of_it.cloned().collect();
+        self.0.lock().remove_all(|lease| lease.has_expired(now));
+        self.matching(|it| range.covers(it.key.hashed()))
+    }
+
+    fn matching(&self, matches: impl Fn(&StreamLease) -> bool) -> Vec<StreamLease> {
+        let entries = self.0.lock();
+        let mut leases = Vec::from_iter(entries.held.values().filter(|it| matches(it)).cloned());
         leases.sort_unstable_by_key(|lease| lease.id.number);
         leases
     }
@@ -229,6 +324,7 @@ mod tests {
             key: key(id),
             id: LeaseId::from_parts(number, fingerprint::of_activity(&execution, seq)),
             holder: LeaseHolder::Stream(number),
+            doubt_max: None,
         }));
         let numbers = || BTreeSet::from_iter(leases.all().iter().map(|it| it.id.number));
         leases.note_response_without_token(&key("a"), 7);

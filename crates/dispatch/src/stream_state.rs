@@ -19,7 +19,8 @@ use super::filters::worker_pool;
 use super::idle_check::Idleness;
 use super::pacing::{Ends, Pace};
 use super::waits::Waits;
-use super::{Extensions, Filters, WorkKind};
+use super::worker_streams::Worker;
+use super::{Extensions, Filters, RunTimes, WorkKind};
 use crate::lease::suspicion::{Suspects, Suspicion};
 use crate::queue::fair_queue::Class;
 use crate::queue::tiers::Tier;
@@ -110,7 +111,7 @@ impl Share {
     }
 }
 
-/// Identifies a worker.
+/// Selects the streams of a worker that asks to be drained.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerName {
     /// The name that it has given itself.
@@ -168,6 +169,12 @@ pub struct StreamState {
     echoes_tokens: AtomicBool,
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
+    /// Whether it was closed before its node began to stop. Its worker is then shutting down, and may not reconnect.
+    pub(crate) is_finishing: AtomicBool,
+    /// Its worker, if it is open on this node.
+    pub(crate) worker: OnceLock<Worker>,
+    /// Those of this node.
+    pub(crate) run_times: RunTimes,
     pub(crate) waits: Mutex<Waits>,
     pub(crate) idleness: Idleness,
     pub(crate) short_activities: Mutex<ShortActivities>,
@@ -216,6 +223,9 @@ impl StreamState {
             stalled_at: AtomicI64::new(0),
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
+            is_finishing: AtomicBool::new(false),
+            worker: OnceLock::new(),
+            run_times: RunTimes::default(),
             waits: Mutex::default(),
             idleness: Idleness::default(),
             short_activities: Mutex::default(),

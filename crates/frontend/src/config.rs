@@ -21,8 +21,6 @@ pub struct Config {
     ///
     /// Source: SDKs consider a stream dead after 120 s of silence, older ones after 60 s.
     pub health_ping_interval: Duration,
-    /// How long a worker that has closed its stream but not its connection may still complete its items.
-    pub closed_stream_grace: Duration,
     /// Whether a worker whose SDK queues items gets no more than its threads can begin.
     pub pacing: bool,
     /// Maximum number of leased work items of one kind on a stream that requests a limit of 0.
@@ -43,7 +41,6 @@ impl Default for Config {
             limits: Limits::default(),
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             health_ping_interval: HEALTH_PING_INTERVAL_MAX,
-            closed_stream_grace: Duration::from_secs(30),
             pacing: true,
             work_items_per_stream: limits::WORK_ITEMS_PER_STREAM_DEFAULT,
             work_item_bytes_max: limits::RECEIVED_BYTES_DEFAULT,
@@ -64,7 +61,6 @@ impl Config {
             work_items_per_stream,
             limits,
             default_hub: _,
-            closed_stream_grace: _,
             pacing: _,
             work_item_bytes_max: _,
             start_trace_percent: _,
@@ -138,7 +134,6 @@ mod tests {
             (
                 Config {
                     health_ping_interval: Duration::ZERO,
-                    closed_stream_grace: Duration::from_secs(30),
                     ..config()
                 },
                 "health_ping_interval",

@@ -1,6 +1,6 @@
 //! Reads the headers of calls.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ pub(crate) fn task_hub(metadata: &MetadataMap) -> Result<Option<HubName>, RuleVi
     HUB.hub_name(name).map(Some)
 }
 
-/// Returns the name that the worker gives itself. It is informational, and therefore ignored if it cannot be read.
+/// Returns the name that the worker gives itself. It is ignored if it cannot be read.
 pub(crate) fn worker_id(metadata: &MetadataMap) -> Option<String> {
     text(metadata, "workerid").map(str::to_owned)
 }
@@ -65,6 +65,23 @@ pub(crate) fn worker<M>(request: &Request<M>) -> Option<Arc<str>> {
         let connection: &ClientConnection = request.extensions().get()?;
         Some(connection.client.ip().to_string().into())
     })
+}
+
+/// Returns whether a proxy that ends HTTP/2 has passed the call on, as far as its headers show.
+pub(crate) fn is_proxied(metadata: &MetadataMap) -> bool {
+    let mut names = metadata.as_ref().keys().map(HeaderName::as_str);
+    names.any(|name| {
+        matches!(name, "forwarded" | "via" | "x-real-ip")
+            || ["x-forwarded-", "x-envoy-", "l5d-"]
+                .iter()
+                .any(|it| name.starts_with(it))
+    })
+}
+
+/// Returns the address that the first proxy reports for the client. A client can send any, so it only tells workers apart.
+pub(crate) fn forwarded_for(metadata: &MetadataMap) -> Option<IpAddr> {
+    let first = text(metadata, "x-forwarded-for")?.split(',').next()?;
+    first.trim().parse().ok()
 }
 
 /// Returns the name and version of the SDK. They are informational.
@@ -171,6 +188,23 @@ mod tests {
         assert_eq!(
             user_agent(&with(&[("user-agent", "grpc/1")])),
             Some("grpc/1")
+        );
+    }
+
+    #[test]
+    fn proxies_are_recognized_by_their_headers() {
+        assert!(!is_proxied(&with(&[
+            ("workerid", "a"),
+            ("x-user-agent", "b")
+        ])));
+        for name in ["via", "x-forwarded-proto", "x-envoy-internal"] {
+            assert!(is_proxied(&with(&[(name, "1")])), "{name}");
+        }
+        let chain = with(&[("x-forwarded-for", "10.0.0.7, 10.0.0.1")]);
+        assert_eq!(forwarded_for(&chain), Some([10, 0, 0, 7].into()));
+        assert_eq!(
+            forwarded_for(&with(&[("x-forwarded-for", "unknown")])),
+            None
         );
     }
 

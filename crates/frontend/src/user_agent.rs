@@ -1,5 +1,7 @@
 //! Infers from the user agent of a worker how its SDK behaves.
 
+use longhaul_dispatch::Reconnects;
+
 const GO: &[&str] = &["go/"];
 const JAVA: &[&str] = &["java/", "java-"];
 const PYTHON: &[&str] = &["python/"];
@@ -20,6 +22,23 @@ pub(crate) fn drops_results_at_stop(agent: &str) -> bool {
     agent
         .split(' ')
         .any(|product| names(product, &[DOTNET, GO]))
+}
+
+/// Returns when the SDK reconnects after its stream has ended.
+///
+/// Source: JavaScript 0.4 then closes the client with which its running items would respond. Its core package sends no version.
+pub(crate) fn reconnects(agent: &str) -> Reconnects {
+    let closes_client = |product: &str| match product.strip_prefix("durabletask-js/0.") {
+        Some(rest) => matches!(rest.split('.').next(), Some("0" | "1" | "2" | "3" | "4")),
+        None => product.starts_with("grpc-node-js/"),
+    };
+    if is_java(agent) {
+        Reconnects::WhenIdle
+    } else if agent.split(' ').any(closes_client) {
+        Reconnects::WithoutResults
+    } else {
+        Reconnects::WhileRunning
+    }
 }
 
 pub(crate) fn is_go(agent: &str) -> bool {
@@ -51,6 +70,26 @@ fn names(product: &str, languages: &[&[&str]]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn some_sdks_reconnect_without_their_work() {
+        for (agent, expected) in [
+            ("grpc-java-netty/1.59.0", Reconnects::WhenIdle),
+            ("billing/2 grpc-node-js/1.14.0", Reconnects::WithoutResults),
+            (
+                "durabletask-js/0.4.0 (DurableTaskWorker)",
+                Reconnects::WithoutResults,
+            ),
+            (
+                "durabletask-js/0.10.0 (DurableTaskWorker)",
+                Reconnects::WhileRunning,
+            ),
+            ("durabletask-python/1.13.0", Reconnects::WhileRunning),
+            ("grpc-go/1.53.0", Reconnects::WhileRunning),
+        ] {
+            assert_eq!(reconnects(agent), expected, "{agent}");
+        }
+    }
 
     #[test]
     fn sdks_are_recognised_with_and_without_their_packages_for_azure() {

@@ -1,8 +1,8 @@
 //! The source of work items for a worker stream. If the worker has announced its shutdown, returns further items to the
 //! queue.
 //!
-//! SDKs stop a worker by closing its stream, and then finish the items that they have. So if the connection is still open,
-//! the items stay leased for a while. A worker that was killed has lost its connection, too.
+//! SDKs stop a worker by closing its stream, and then finish the items that they have. So the items stay leased while
+//! the connection is open. A worker that was killed has lost its connection, too.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -42,9 +42,7 @@ impl WorkSource {
 
     /// Keeps the items leased after this is dropped: until they are completed, the connection is closed, or `grace` is over.
     pub(crate) fn with_grace(mut self, closed: Option<ConnectionClosed>, grace: Duration) -> Self {
-        self.grace = closed
-            .filter(|_| !grace.is_zero())
-            .map(|closed| (closed, grace));
+        self.grace = closed.map(|closed| (closed, grace));
         self
     }
 }

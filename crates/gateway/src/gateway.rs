@@ -11,7 +11,7 @@ use anyhow::Context;
 use axum::Router;
 use futures::future::BoxFuture;
 use longhaul_config::{Anonymous, Config};
-use longhaul_dispatch::WorkerStreams;
+use longhaul_dispatch::{StreamView, WorkerStreams};
 use longhaul_http_api::{AllowedHosts, Connecting, LateApi};
 use longhaul_node::Endpoints;
 use longhaul_node::Machine;
@@ -44,6 +44,8 @@ pub const GOAWAY_TIMEOUT: Duration = Duration::from_millis(500);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a start waits for leaders of its partitions.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a stopping node waits for the streams of its own workers to end.
+const INTERNAL_STREAMS_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a stopping node checks whether workers have finished.
 const GRACE_POLL: Duration = Duration::from_millis(10);
 
@@ -319,6 +321,18 @@ impl GrpcPort {
     /// other nodes, connections are still accepted for `linger`.
     pub async fn drain(self, node: &Node, grace: Duration, linger: Duration) {
         let streams = node.partitions.worker_streams();
+        // Workers within this process have stopped. Their streams must end first, or their leases would wait for them to reconnect.
+        let is_internal = |it: &StreamView| {
+            it.introduction
+                .as_ref()
+                .is_some_and(|it| it.address.is_none())
+        };
+        let internal_ended = async {
+            while streams.streams(None).iter().any(is_internal) {
+                tokio::time::sleep(GRACE_POLL).await;
+            }
+        };
+        drop(timeout(INTERNAL_STREAMS_TIMEOUT, internal_ended).await);
         streams.drain();
         let has_others = node.router.has_links();
         if has_others {
@@ -354,7 +368,7 @@ impl GrpcPort {
         if finished.is_err() {
             tracing::info!(
                 work_items = streams.out(),
-                "workers and clients have not finished in time; work items are offered again, and waits end with UNAVAILABLE"
+                "workers and clients have not finished in time; activities stay leased while their workers reconnect, and waits end with UNAVAILABLE"
             );
         }
         // Again: leaders have changed, and work items were leased and finished.

@@ -52,7 +52,6 @@ pub(crate) fn service(
         limits: content_limits(config),
         message_bytes_max: config.limits.message.as_usize(),
         work_items_per_stream: config.limits.work_items_per_stream,
-        closed_stream_grace: config.work_items.closed_stream_grace,
         pacing: config.work_items.pacing,
         start_trace_percent: config.telemetry.start_trace_percent,
         work_item_bytes_max: config.work_items.message_max.as_u32(),

@@ -140,11 +140,9 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         tombstone_delay: (config.backup.url.0.as_ref()).map_or(usual.tombstone_delay, |_| {
             config.backup.keep.saturating_mul(3) / 2
         }),
-        turn_lease_max: config.work_items.orchestration_lease_max,
         slow_turn_after: config.work_items.orchestration_patience,
         // Raised when the catalog says that all nodes support a later one.
         level: FeatureLevel::BASELINE,
-        activity_lease_max: config.work_items.activity_lease_max,
         entity_lease_max: config.work_items.entity_lease_max,
         history_events_max: config.limits.history_events.into(),
         history_bytes_max: config.limits.history_bytes.0,

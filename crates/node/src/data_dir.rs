@@ -402,6 +402,11 @@ impl DataDir {
         self.dir.file("backup-check.json")
     }
 
+    /// Returns the file with the leases that workers had when the node stopped.
+    pub(crate) fn leases_file(&self) -> DurableFile {
+        self.dir.file("leases")
+    }
+
     /// Returns this node's copy of the catalog.
     #[must_use]
     pub fn catalog_file(&self) -> DurableFile {

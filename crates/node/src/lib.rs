@@ -48,6 +48,7 @@ pub mod seal;
 pub mod second_cluster;
 pub mod standby;
 pub mod storage_health;
+mod stored_leases;
 pub mod strangers;
 mod upgrade;
 

@@ -8,6 +8,7 @@ use anyhow::ensure;
 use futures::future::BoxFuture;
 use futures::future::join_all;
 use longhaul_cluster::catalog::{Catalog, ClusterSpec};
+use longhaul_cluster::durable_file::DurableFile;
 use longhaul_cluster::meta::Meta;
 use longhaul_config::Config;
 use longhaul_frontend::{MessageMemory, PayloadLimits};
@@ -38,6 +39,7 @@ use crate::restore::first_start;
 use crate::seal::KnownSeal;
 use crate::second_cluster::SecondCluster;
 use crate::storage_health::StorageHealth;
+use crate::stored_leases;
 use crate::strangers::Strangers;
 use crate::upgrade::{conversion, finalization, tenants};
 
@@ -93,6 +95,7 @@ pub struct Node {
     /// Its part of the continuous backup, if there is one.
     pub backup: Option<ContinuousBackup>,
     pub(crate) files: Files,
+    leases_file: DurableFile,
     background: Background,
     led: LeaderOps,
     /// Allows the features of this release when all nodes run it.
@@ -169,6 +172,7 @@ impl Node {
             machine.clock.wait_for_others();
         }
         let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &files);
+        stored_leases::restore(&data.leases_file(), partitions.worker_streams());
         let payload_limits = payload_limits::follow(&catalog, &partitions);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
         let router = Router::new(RouterSetup {
@@ -237,6 +241,7 @@ impl Node {
             machine: (*machine).clone(),
             storage_health: StorageHealth::new(&files.store),
             files,
+            leases_file: data.leases_file(),
             second_cluster: SecondCluster::default(),
             strangers: Strangers(member.calls.clone()),
             backup: None,
@@ -341,8 +346,9 @@ impl Node {
         self.files.closed()
     }
 
-    /// Finishes the commands in progress, writes a last checkpoint and closes the log.
+    /// Stores the leases of workers, finishes the commands in progress, writes a last checkpoint and closes the log.
     pub async fn stop(self) {
+        stored_leases::store(&self.leases_file, self.partitions.worker_streams());
         self.led.upload_log(LAST_UPLOAD_TIMEOUT).await;
         self.background.stop().await;
         self.following.abort();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_dispatch::{
     AbandonDelay, Asked, BegunTurn, Continued, Dispatcher, LeaseId, Load, PartialTooLarge,
-    WorkKind, report,
+    Superseded, WorkKind, report,
 };
 use longhaul_engine::batch::{self, Batch, ComputedBatch};
 use longhaul_engine::command::{CompleteBatch, CompleteTurn};
@@ -168,6 +168,7 @@ impl Partition {
         completion: &CompletionRef,
         batch: ComputedBatch,
     ) -> Result<ComputedOutcome, ProposeError> {
+        self.take_over_completed(&completion.key, completion.lease);
         let begun = self.begin(completion, Dispatcher::begin_batch).await?;
         let (call, context, guard) = match begun {
             Begun::Leased(call, context, guard) => (call, context, guard),
@@ -208,6 +209,7 @@ impl Partition {
             keep: false,
             ..completion.clone()
         };
+        self.take_over_completed(&completion.key, completion.lease);
         let begun = self.begin(completion, Dispatcher::begin_batch).await?;
         let (call, context, guard) = match begun {
             Begun::Leased(call, context, guard) => (call, context, guard),
@@ -229,7 +231,7 @@ impl Partition {
         self.commit_computed(completion, call, command, guard).await
     }
 
-    /// Commits the result of an activity for a client. Returns [`ComputedOutcome::Unknown`] if the lease has ended.
+    /// Commits the result of an activity for a client. Returns [`ComputedOutcome::Unknown`] if it comes too late.
     ///
     /// # Errors
     /// [`ProposeError`]: the client may send the same result again.
@@ -241,7 +243,11 @@ impl Partition {
         worker: Option<Arc<str>>,
         result: ActivityResult,
     ) -> Result<ComputedOutcome, ProposeError> {
-        let Some(lease) = self.activity_lease(key, lease) else {
+        let superseded = || match result {
+            ActivityResult::Completed(_) => self.superseded_activity(key, Superseded::Lease(lease)),
+            ActivityResult::Failed(_) => None,
+        };
+        let Some(lease) = self.activity_lease(key, lease).or_else(superseded) else {
             self.reject_stale(key.hub, WorkKind::Activity).await?;
             return match self.range().covers(key.hashed()) {
                 true => Ok(ComputedOutcome::Unknown),

@@ -53,9 +53,7 @@ pub struct Config {
     /// How long a turn may be leased before other streams may take it, too; zero for never. It doubles each time that
     /// another stream does.
     pub slow_turn_after: Duration,
-    /// How long an activity may be leased before it is offered again; zero for no limit.
-    pub activity_lease_max: Duration,
-    /// The same for a batch of an entity's operations.
+    /// How long a batch of an entity's operations may be leased before it is offered again; zero for no limit.
     pub entity_lease_max: Duration,
     /// Number of completions in a row that report that a worker could not run a batch of an entity's operations, after
     /// which the operations fail.
@@ -102,7 +100,7 @@ impl Config {
     pub(crate) fn lease_max(&self, kind: WorkKind) -> Duration {
         match kind {
             WorkKind::Orchestration => self.turn_lease_max,
-            WorkKind::Activity => self.activity_lease_max,
+            WorkKind::Activity => Duration::ZERO,
             WorkKind::Entity => self.entity_lease_max,
         }
     }
@@ -134,7 +132,6 @@ impl Default for Config {
             durable_checkpoint_bytes: 8 << 20,
             turn_lease_max: Duration::from_secs(600),
             slow_turn_after: Duration::from_secs(10),
-            activity_lease_max: Duration::ZERO,
             entity_lease_max: Duration::ZERO,
             batch_failures_max: 3,
             start_trace_percent: 0,

@@ -79,9 +79,11 @@ impl HostedPartition for Partition {
     }
 
     fn take_over(&self, lease: &StreamLease, stream: Option<&Arc<StreamState>>) -> Takeover {
-        let taken_over = self
-            .shared
-            .with_leader(|leader, tables, _| leader.dispatcher.take_over(tables, lease, stream));
+        let now = self.shared.now().at;
+        let taken_over = self.shared.with_leader(|leader, tables, _| {
+            leader.dispatcher.time_is(now);
+            leader.dispatcher.take_over(tables, lease, stream)
+        });
         taken_over.unwrap_or(Takeover::Declined)
     }
 

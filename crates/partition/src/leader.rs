@@ -57,7 +57,7 @@ pub(crate) struct Leader {
     read_early: Option<BTreeSet<InstanceKey>>,
     indexed: Indexed,
     earlier: EarlierLeases,
-    /// Activities from before this leadership, until it is known which of them are leased.
+    /// Activities and batches from before this leadership, until it is known which of them are leased.
     withheld: Vec<Offer>,
     /// How far the partition's time was ahead of the real time when the time was last read.
     ahead: Duration,
@@ -73,7 +73,7 @@ pub(crate) struct Leader {
 /// Whether work from before a leadership may still be leased to workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EarlierLeases {
-    /// Activities are not offered before [`Leader::offer_withheld`].
+    /// Activities and batches are not offered before [`Leader::offer_withheld`].
     Possible,
     /// Another leader has taken over work, and the leases with it. Nothing is leased, and no limiter is told what is in use.
     Yielded,
@@ -235,6 +235,14 @@ impl Leader {
             }
             Effect::BatchReady { ref key } if is_built_in(&key.id) => {
                 self.run_alarm(tables, effect, notifications)?
+            }
+            // The entity may have been ready before, and its batch may be leased.
+            Effect::BatchReady { key } if self.awaits_leases() => {
+                let now = Now {
+                    at: self.dispatcher.now(),
+                    ahead: self.ahead,
+                };
+                self.offer_stored(tables, Item::Batch(key), now)?;
             }
             Effect::BatchReady { key } => {
                 let class = Class::of_entity(&key);

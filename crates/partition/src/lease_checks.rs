@@ -32,12 +32,15 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Ends the leases that have lasted too long, because their workers may have lost the items without a notice, and offers slow
 /// turns to other streams. Must be called every [`OVERDUE_INTERVAL`].
 fn check_leases(shared: &Shared) {
-    let config = &shared.node.config;
+    let (config, worker_streams) = (&shared.node.config, shared.node.worker_streams.upgrade());
     let overdue = shared.with_dispatcher(|dispatcher| {
         dispatcher.release_idle();
         dispatcher.sweep();
         let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
         dispatcher.check_leases(config.slow_turn_after);
+        if let Some(worker_streams) = &worker_streams {
+            dispatcher.extend_reconnections(worker_streams.leases());
+        }
         dispatcher.take_back_reconnecting();
         HeldItems(dispatcher).tick();
         overdue

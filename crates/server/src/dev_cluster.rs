@@ -29,7 +29,6 @@ use crate::args::DevArgs;
 use crate::banner::closing_lines;
 use crate::demo;
 use crate::invocation::{Invocation, quoted};
-use crate::server::STOP_MARGIN;
 use crate::shutdown::StopSignals;
 
 /// Difference between the ports of one node and those of the next.
@@ -51,7 +50,6 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
         .context("cannot start the runtime")?;
     runtime.block_on(async {
         let mut signals = StopSignals::listen()?;
-        let grace = loaded.config.node.shutdown_grace;
         let dir = loaded.config.node.data_dir.clone();
         std::fs::create_dir_all(&dir)
             .with_context(|| format!("cannot create {}", dir.display()))?;
@@ -68,12 +66,12 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
             signal = signals.next() => {
                 tracing::debug!(signal, "stopped while starting");
                 drop(ends);
-                stop(running, grace).await?;
+                stop(running).await?;
                 return Ok(ExitCode::SUCCESS);
             }
             Some((name, status)) = ends.next() => {
                 drop(ends);
-                stop(running, grace).await?;
+                stop(running).await?;
                 anyhow::bail!("{name} ended before it was ready: {status}");
             }
         }
@@ -91,7 +89,7 @@ pub(crate) fn run(loaded: &Loaded, args: &DevArgs) -> anyhow::Result<ExitCode> {
             }
         }
         drop(ends);
-        stop(running, grace).await?;
+        stop(running).await?;
         Ok(ExitCode::SUCCESS)
     })
 }
@@ -143,8 +141,8 @@ fn describe_exit(status: std::io::Result<ExitStatus>) -> String {
     status.map_or_else(|error| error.to_string(), |status| status.to_string())
 }
 
-/// Asks every node to stop, and waits until all of them have ended. Workers may take `grace` to finish their work.
-async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<()> {
+/// Asks every node to stop, and waits until all of them have ended.
+async fn stop(running: Vec<Node>) -> anyhow::Result<()> {
     let stops = running
         .into_iter()
         .filter(|node| !node.ended)
@@ -157,7 +155,7 @@ async fn stop(running: Vec<Node>, grace: Duration) -> anyhow::Result<()> {
                 // Fails if the process has just ended.
                 let _ = kill_process(pid, Signal::TERM);
             }
-            if tokio::time::timeout(STOP_MAX.max(grace + STOP_MARGIN), node.child.wait())
+            if tokio::time::timeout(STOP_MAX, node.child.wait())
                 .await
                 .is_err()
             {

@@ -44,10 +44,7 @@ pub(crate) fn load(args: &DevArgs) -> anyhow::Result<Loaded> {
     let mut defaults = Config::dev();
     defaults.listen.grpc.port = 0;
     defaults.listen.dashboard.set_port(0, &defaults.listen.grpc);
-    let mut loaded = args.node.load(defaults)?;
-    // The results of unfinished work items would be deleted anyway.
-    loaded.config.node.shutdown_grace = Duration::ZERO;
-    Ok(loaded)
+    args.node.load(defaults)
 }
 
 /// Starts the server, runs the command and stops the server. Returns the command's exit code.

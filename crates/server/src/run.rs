@@ -24,7 +24,7 @@ use crate::demo;
 use crate::dev_cluster;
 use crate::dev_command;
 use crate::generated_credentials::GeneratedCredentials;
-use crate::server::{LINGER, STOP_MARGIN, Server, ServerSetup};
+use crate::server::{LINGER, STOP_MAX, Server, ServerSetup};
 use crate::service_manager::ServiceManager;
 use crate::shutdown::StopSignals;
 
@@ -32,8 +32,6 @@ use crate::shutdown::StopSignals;
 const TRACES_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the process waits for threads that are blocked by the disk. On a full disk, they may never end.
 const THREADS_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long stopping may take in total, or longer if `node.shutdown_grace` is. Docker kills the process after 10 s.
-const STOP_MAX: Duration = Duration::from_millis(9_900);
 
 /// How long a node that was removed from its cluster waits for a signal before it joins as a new one. A pod that is scaled
 /// down gets the signal only after its node was removed.
@@ -171,11 +169,12 @@ fn run(
     if IS_UNOPTIMIZED && !is_for_development {
         tracing::info!("this build is unoptimized; {FULL_SPEED_ADVICE}");
     }
+    let is_temporary = matches!(data, Data::Ephemeral { .. });
     let (data, skips_time) = match data {
         Data::Configured => (DataLocation::Configured, false),
         Data::Ephemeral { skips_time } => (DataLocation::Ephemeral, skips_time),
     };
-    let setup = ServerSetup {
+    let mut setup = ServerSetup {
         // Nodes for development stop together, so there is no other node that clients could move to.
         linger: if is_for_development {
             Duration::ZERO
@@ -188,6 +187,10 @@ fn run(
         writes_node_file: loaded.config.listen.grpc.port != 0,
         ..ServerSetup::of_process(loaded, data, plain_grpc)?
     };
+    if is_temporary {
+        // The results of unfinished work items would be deleted anyway.
+        setup.grace = Duration::ZERO;
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -220,10 +223,9 @@ fn run(
             }
             () = removed.cancelled() => Ended::Removed,
         };
-        let grace = loaded.config.node.shutdown_grace;
-        manager.stopping(stop_max(grace));
+        manager.stopping(STOP_MAX);
         let rejoins = matches!(ended, Ended::Removed) && loaded.config.node.rejoin;
-        let mut stopping = std::pin::pin!(stop(node, traces, grace));
+        let mut stopping = std::pin::pin!(stop(node, traces));
         tokio::select! {
             () = &mut stopping => {}
             signal = signals.next() => {
@@ -245,17 +247,12 @@ fn run(
     ended
 }
 
-/// Returns how long stopping may take in total.
-fn stop_max(grace: Duration) -> Duration {
-    STOP_MAX.max(grace + STOP_MARGIN)
-}
-
 /// Stops the node, and then sends the remaining traces in the time that is left.
-async fn stop(node: Server, traces: Option<Traces>, grace: Duration) {
+async fn stop(node: Server, traces: Option<Traces>) {
     let began = Instant::now();
     node.stop().await;
     if let Some(traces) = traces {
-        let left = stop_max(grace).saturating_sub(began.elapsed());
+        let left = STOP_MAX.saturating_sub(began.elapsed());
         traces.stop(left.min(TRACES_TIMEOUT)).await;
     }
 }

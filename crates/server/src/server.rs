@@ -3,7 +3,7 @@
 //! ```text
 //! start   ports bound ─► data directory locked ─► probes served ─► log and state recovered ─► gRPC served ─► ready
 //! stop    not ready, GOAWAY ─► no new work items, leaders move ─► workers finish (grace) ─► streams end, no new connections
-//!         ─► last checkpoint ─► log closed
+//!         ─► leases stored ─► last checkpoint ─► log closed
 //! ```
 
 use std::sync::Arc;
@@ -26,12 +26,17 @@ use crate::node_file;
 
 /// [`ServerSetup::linger`] of a server that runs as a process of its own.
 pub(crate) const LINGER: Duration = Duration::from_secs(3);
+/// [`ServerSetup::grace`] of a server whose data is kept. Docker kills a process after 10 s.
+const GRACE: Duration = Duration::from_secs(5);
 /// [`ServerSetup::close_timeout`] of a process that ends afterwards.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long stopping takes after `node.shutdown_grace`, at most.
-pub(crate) const STOP_MARGIN: Duration = Duration::from_secs(2);
+/// How long stopping takes after [`ServerSetup::grace`], at most.
+const STOP_MARGIN: Duration = Duration::from_secs(2);
+/// How long stopping may take in total, including the export of the last traces.
+pub(crate) const STOP_MAX: Duration = Duration::from_millis(9_900);
 const _: () = assert!(
-    GOAWAY_TIMEOUT.as_millis() + CLOSE_TIMEOUT.as_millis() < STOP_MARGIN.as_millis(),
+    GOAWAY_TIMEOUT.as_millis() + CLOSE_TIMEOUT.as_millis() < STOP_MARGIN.as_millis()
+        && GRACE.as_millis() + STOP_MARGIN.as_millis() < STOP_MAX.as_millis(),
     "a node ends in time"
 );
 
@@ -48,8 +53,11 @@ pub struct ServerSetup {
     /// Renders the metrics.
     pub metrics: MetricsPage,
     /// How long a stopping server still accepts connections if the cluster has other nodes, because load balancers keep
-    /// sending some until they have noticed that it is not ready. Limited by `node.shutdown_grace`.
+    /// sending some until they have noticed that it is not ready. Limited by `grace`.
     pub linger: Duration,
+    /// How long a stopping server waits for short work items, whose results might not reach it later, and for its waiting clients.
+    /// Longer items stay leased.
+    pub grace: Duration,
     /// How long a stopping server waits for its last checkpoint, and for its files to close. Without that checkpoint, the next
     /// start only reads more of the log. But the same process cannot open the files again before they are closed.
     pub close_timeout: Duration,
@@ -78,6 +86,7 @@ impl ServerSetup {
             machine: Machine::of_process(&loaded.config),
             metrics: MetricsPage::of_process()?,
             linger: Duration::ZERO,
+            grace: GRACE,
             close_timeout: CLOSE_TIMEOUT,
             expects_backup: false,
             skips_time: false,
@@ -93,7 +102,7 @@ pub struct Server {
     admin: Admin,
     node: Node,
     gateway: Gateway,
-    shutdown_grace: Duration,
+    grace: Duration,
     linger: Duration,
     close_timeout: Duration,
     /// Dropped last, because it locks the directory.
@@ -181,7 +190,7 @@ impl Server {
             admin,
             node,
             gateway,
-            shutdown_grace: config.node.shutdown_grace,
+            grace: setup.grace,
             linger: setup.linger,
             close_timeout: setup.close_timeout,
             data,
@@ -226,16 +235,14 @@ impl Server {
         names.filter(http_api::is_shown).collect()
     }
 
-    /// Stops the server. Workers may finish their work items for up to `node.shutdown_grace`, and the rest takes 2 s
+    /// Stops the server. Workers may finish their work items for up to [`ServerSetup::grace`], and the rest takes 2 s
     /// at most. Everything that was acknowledged is durable.
     pub async fn stop(mut self) {
         tracing::info!("stopping");
         self.grpc.announce_stop().await;
         // The API's own worker returns its work items for other nodes.
         self.api.stop().await;
-        self.grpc
-            .drain(&self.node, self.shutdown_grace, self.linger)
-            .await;
+        self.grpc.drain(&self.node, self.grace, self.linger).await;
         self.admin.stop().await;
         let (deadline, closed) = (Instant::now() + self.close_timeout, self.node.closed());
         if timeout_at(deadline, self.node.stop()).await.is_err() {

@@ -52,7 +52,7 @@
 {{- $nodes := dict "certificate" (printf "%s/tls.crt" $files) "key" (printf "%s/tls.key" $files)
     "authorities" (printf "%s/ca.crt" $files) "name" "nodes.longhaul" -}}
 {{- $config := dict
-    "node" (dict "data_dir" "/data/longhaul" "rejoin" true "shutdown_grace" (printf "%ds" (int .Values.stopping.activities)))
+    "node" (dict "data_dir" "/data/longhaul" "rejoin" true)
     "cluster" (dict "peers" (include "longhaul.peers" . | fromJsonArray) "tls" $nodes)
     "listen" $listen
     "auth" $auth -}}

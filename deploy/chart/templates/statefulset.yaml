@@ -32,7 +32,7 @@ spec:
       serviceAccountName: {{ include "longhaul.serviceAccount" . }}
       # Variables such as LONGHAUL_PORT would look like settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ add 30 .Values.stopping.activities .Values.stopping.replicas }}
+      terminationGracePeriodSeconds: {{ add 30 .Values.stopping.replicas }}
       securityContext: {{- include "longhaul.podSecurityContext" . | nindent 8 }}
       {{- include "longhaul.scheduling" . | nindent 6 }}
       {{- with .Values.priorityClassName }}

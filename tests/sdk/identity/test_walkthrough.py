@@ -64,8 +64,7 @@ class Node(ConfiguredServer):
         super().__init__(Path(self.name).resolve(), Path(f"{self.name}.toml"), port=8080)
         self._shell = shell
         self.settings: dict[str, Any] = {
-            # Shorter than a worker may take to reconnect, so that stopping nodes end waits and the client must retry them.
-            "node": {"data_dir": str(self.data), "shutdown_grace": "1s"},
+            "node": {"data_dir": str(self.data)},
             "cluster": {"name": self.name, "peers": [f"node-{each}={address(each)}:8081" for each in NODES]},
             "listen": {"grpc": f"{self.host}:8080", "dashboard": f"{self.host}:8082", "metrics": f"{self.host}:9090"},
             "auth": {"anonymous": "admin"},

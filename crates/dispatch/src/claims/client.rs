@@ -172,6 +172,26 @@ impl Client {
     async fn report_leases_to(self, leader: NodeId, partition: PartitionId, range: HashRange) {
         self.wait_for_open_claims().await;
         let leases = self.0.leases.in_range(range);
+        self.report(leader, partition, leases).await;
+    }
+
+    /// Reports the leases that have returned to a stream to all nodes, because it is not known here which of them lead.
+    pub(crate) fn report_returned(&self, stream: Arc<StreamState>, leases: Vec<StreamLease>) {
+        // Until the leaders count them, so that the stream does not fill their slots with other items.
+        for lease in &leases {
+            stream.take_slot(lease.kind());
+        }
+        let (client, links) = (self.clone(), self.0.registry.lock().links());
+        self.0.runtime.spawn(async move {
+            let report = |it: LinkId| client.report(it.node, Leased::ANY_PARTITION, leases.clone());
+            join_all(links.into_iter().map(report)).await;
+            for lease in &leases {
+                stream.free_slots(lease.kind(), 1);
+            }
+        });
+    }
+
+    async fn report(&self, leader: NodeId, partition: PartitionId, leases: Vec<StreamLease>) {
         if leases.is_empty() {
             return;
         }
@@ -328,6 +348,16 @@ impl Drop for RemotePoller {
 impl Client {
     pub(super) fn link_opened(&self, link: LinkId) {
         self.0.registry.lock().link_opened(link);
+        // A worker can be back before the links of a node that has just started are.
+        let (client, leases) = (self.clone(), self.0.leases.returned());
+        if !leases.is_empty() {
+            let report = async move {
+                client
+                    .report(link.node, Leased::ANY_PARTITION, leases)
+                    .await
+            };
+            self.0.runtime.spawn(report);
+        }
     }
 
     pub(super) fn on_notice(&self, node: NodeId, notice: Notice) {

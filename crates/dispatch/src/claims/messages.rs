@@ -180,6 +180,11 @@ pub struct Leased {
     pub reconnecting: Vec<StreamLease>,
 }
 
+impl Leased {
+    /// Stands for all partitions that the receiver leads. The leases have returned to a worker, and their leaders are not known.
+    pub const ANY_PARTITION: PartitionId = PartitionId(u16::MAX);
+}
+
 /// The leases of one stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeasedByStream {

@@ -17,8 +17,8 @@
 //! stream. If the stream ends or the link between the nodes breaks, the leader offers the item again. If the link
 //! breaks, the slots of the items also become free on the stream's node.
 //!
-//! A new leader of a partition asks every node which activities its streams have leased, and offers only the others.
-//! Before a node stops, it tells the leaders, so that its workers can complete their items through other nodes.
+//! A new leader of a partition asks every node which activities and batches its streams have leased, and offers only the others.
+//! Before a node stops, it tells all others, so that its workers keep their items while they connect to any of them.
 
 mod availability;
 mod client;

@@ -508,8 +508,8 @@ impl Registry {
             let Some(Stream { state, .. }) = self.streams.get(&id) else {
                 continue;
             };
-            state.take_slots(WorkKind::Activity, 1);
-            node.reservations.entry(id).or_default().held[WorkKind::Activity as usize] += 1;
+            state.take_slots(lease.kind(), 1);
+            node.reservations.entry(id).or_default().held[lease.kind() as usize] += 1;
             let of_stream = streams.entry(id).or_insert_with(|| LeasedByStream {
                 stream: id,
                 profile: Profile::of(&state.spec),
@@ -537,8 +537,7 @@ impl Registry {
         for LeasedByStream { stream, leases, .. } in streams {
             let mut slots = ByKind::default();
             for lease in leases {
-                slots[WorkKind::Activity as usize] +=
-                    u32::from(ended.contains(&lease.id.parts().0));
+                slots[lease.kind() as usize] += u32::from(ended.contains(&lease.id.parts().0));
             }
             let reservation = node.reservations.get_mut(stream);
             if let (Some(reservation), Some(stream)) = (reservation, self.streams.get(stream)) {

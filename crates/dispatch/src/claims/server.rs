@@ -98,7 +98,7 @@ impl Server {
             Ask::Returned(returned) => self.take_back(caller, &returned),
             Ask::Stopping(leases) => {
                 self.expect_reconnections(caller);
-                self.0.worker_streams.leases().add(leases);
+                self.0.worker_streams.expect_workers(leases);
             }
         }
         Response::Empty

@@ -14,7 +14,7 @@ use super::{Dispatcher, Position};
 use crate::lease::redelivery_policy::FAILED_DELIVERIES_FOR_LEFTOVERS;
 use crate::{Class, Item, Offer};
 
-/// Whether a new leader may queue activities yet.
+/// Whether a new leader may queue activities and batches yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activities {
     /// It does not know which of them workers have.
@@ -77,7 +77,7 @@ impl Dispatcher {
     }
 
     /// Queues an item with the time since which it has been ready, unless it is known or its record does not have it. Returns an
-    /// activity that is withheld. A turn that is not due yet is released.
+    /// item that is withheld. A turn that is not due yet is released.
     pub fn offer_stored(
         &mut self,
         tables: &mut dyn Tables,
@@ -99,7 +99,8 @@ impl Dispatcher {
             // An earlier leader may have lost this batch.
             self.batch_limits.shrink(&key);
         }
-        let withheld = if matches!(item, Item::Activity(..)) && activities == Activities::Withheld {
+        let may_be_leased = activities == Activities::Withheld && !matches!(item, Item::Turn(_));
+        let withheld = if may_be_leased && self.tracker.state(&item).is_none() {
             self.withhold(item, class, since)
         } else {
             self.offer_at(item, class, Position::Since(since));

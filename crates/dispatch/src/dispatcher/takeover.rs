@@ -1,13 +1,11 @@
-//! Leases across leaders. A lease lasts as long as its worker's stream, even if the leader changes: the next leader
-//! takes over the activities that are leased, and offers the others.
+//! Leases across leaders and streams. The next leader takes over the activities and batches that are leased, and offers the others.
 //!
 //! ```text
 //!   ready when leadership begins ──► withheld ─┬─ a node reports a lease ──► leased
 //!                                              └─ all nodes have responded ──► queued
 //! ```
 //!
-//! Turns are offered again at once. Replaying a turn twice has no effect, and only the first completion counts. The
-//! same is true of batches of entity operations, whose effects on the state count once.
+//! Turns are offered again at once. Replaying a turn twice has no effect, and only the first completion counts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +16,17 @@ use tokio::time::Instant;
 
 use super::Dispatcher;
 use crate::lease::{Body, Holder, Lease, Stalls};
-use crate::load_item::delivered_activity;
+use crate::load_item::{delivered_activity, delivered_batch};
 use crate::queue::tracker::ItemState;
-use crate::{Class, Item, LeaseHolder, LeaseId, Offer, StreamLease, StreamState};
+use crate::{Class, Item, LeaseHolder, LeaseId, Offer, StreamLease, StreamLeases, StreamState};
 
-/// How long an item stays leased after the node of its stream has stopped. Overdue leases are checked every 5 s, so
-/// the item is offered again after 50 s at most.
-pub const RECONNECT_MAX: Duration = Duration::from_secs(45);
+/// How long an item stays leased after the node of its stream has stopped, unless its worker reconnects. SDKs back off for up to 30 s,
+/// and their gRPC libraries add to that.
+pub const RECONNECT_MAX: Duration = Duration::from_secs(2 * 60);
+
+/// The same for a worker that may be running the item without a way to show it: it is shutting down, reconnects only when it is idle,
+/// or cannot be told from others.
+pub const UNSEEN_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// The result of reporting a lease to the leader of its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +36,7 @@ pub enum Takeover {
     /// The lease may still be valid, so the reporting node has to keep it for the next leader: this replica holds it
     /// already, or does not lead any more.
     Declined,
-    /// The activity is done, or leased to another worker.
+    /// The work is done, or leased to another worker.
     Ended,
 }
 
@@ -56,8 +58,8 @@ impl Dispatcher {
         })
     }
 
-    /// Takes over a lease that an earlier leader gave. `stream` is the worker's stream, or `None` while the worker
-    /// reconnects.
+    /// Takes over a lease that an earlier leader gave, or moves one to the new stream of its worker. `stream` is `None` while the
+    /// worker reconnects.
     pub fn take_over(
         &mut self,
         tables: &mut dyn Tables,
@@ -69,9 +71,13 @@ impl Dispatcher {
         };
         match self.tracker.state(&item) {
             Some(ItemState::Leased { lease: held }) if held == lease.id.number => {
-                return Ok(Takeover::Declined);
+                return Ok(self.follow_worker(lease, stream));
             }
             Some(ItemState::Leased { .. }) => return Ok(Takeover::Ended),
+            // The reporting node has not learned that this leader has ended the lease, for example because it was abandoned.
+            _ if self.leases.is_own(lease.id) && !self.leases.contains(lease.id) => {
+                return Ok(Takeover::Ended);
+            }
             Some(ItemState::Queued { ticket, lost } | ItemState::Delayed { ticket, lost }) => {
                 self.tracker.end_delay(ticket);
                 self.purge(item.key(), item.kind(), |it| it == ticket);
@@ -86,11 +92,54 @@ impl Dispatcher {
             .prioritize(tables, &item, class, self.now)?;
         let holder = match (stream, lease.holder) {
             (Some(stream), _) => Holder::Connected(stream.clone()),
-            (None, LeaseHolder::Reconnecting { until }) => Holder::Reconnecting { until },
+            (None, LeaseHolder::Reconnecting { until, .. }) => Holder::Reconnecting { until },
             (None, LeaseHolder::Stream(_)) => Holder::Lost,
         };
         self.add_lease(Lease::new(lease.id, (item, class, body), holder, self.now));
+        self.note_doubt(lease);
         Ok(Takeover::Taken)
+    }
+
+    /// Handles the report of a lease that this leader holds already.
+    fn follow_worker(
+        &mut self,
+        lease: &StreamLease,
+        stream: Option<&Arc<StreamState>>,
+    ) -> Takeover {
+        let number = lease.id.number;
+        let Some(stream) = stream else {
+            if let LeaseHolder::Reconnecting { until, .. } = lease.holder {
+                self.leases.extend_reconnection(number, until);
+            }
+            return Takeover::Declined;
+        };
+        // A worker can be back before the end of its old stream is known here.
+        let has_moved = match self.leases.by_number(number).and_then(Lease::stream) {
+            Some(held) => held.id != stream.id && lease.doubt_max.is_some(),
+            None => true,
+        };
+        if !has_moved {
+            return Takeover::Declined;
+        }
+        self.leases.reconnect(number, stream);
+        self.note_doubt(lease);
+        Takeover::Taken
+    }
+
+    fn note_doubt(&mut self, lease: &StreamLease) {
+        if let Some(max) = lease.doubt_max {
+            self.leases.doubt(lease.id.number, self.now, max);
+        }
+    }
+
+    /// Records a sign that a worker is running the item of a lease. Any time limit that a node's stop has put on it begins again.
+    pub fn confirm(&mut self, number: u64) {
+        let lease = self.leases.by_number(number);
+        if let Some(max) = lease.and_then(|it| Some(it.doubt.as_ref()?.max)) {
+            self.leases.doubt(number, self.now, max);
+        }
+        self.leases
+            .extend_reconnection(number, Instant::now() + UNSEEN_MAX);
     }
 
     /// Takes over the lease of a completion that has arrived, if an earlier leader gave it and the item has not been
@@ -104,30 +153,46 @@ impl Dispatcher {
         if !self.leases.is_own(id) && self.leases.by_number(id.number).is_none() {
             let holder = LeaseHolder::Reconnecting {
                 until: Instant::now() + RECONNECT_MAX,
+                worker: None,
             };
             let lease = StreamLease {
                 key: key.clone(),
                 id,
                 holder,
+                doubt_max: None,
             };
             self.take_over(tables, &lease, None)?;
         }
         Ok(())
     }
 
-    /// Handles the loss of a stream whose node stops, so that its worker connects to another one. Activities stay
-    /// leased meanwhile, and everything else is offered again.
+    /// Handles the loss of a stream whose node stops, so that its worker connects to another one. Activities and batches
+    /// stay leased meanwhile, and turns are offered again.
     pub fn stream_reconnects(&mut self, stream: u64) {
         let until = Instant::now() + RECONNECT_MAX;
         for number in self.leases.of_stream(stream) {
-            if let Some(Body::Activity { .. }) = self.leases.by_number(number).map(|it| &it.body) {
+            if self
+                .leases
+                .by_number(number)
+                .is_some_and(Lease::has_effects)
+            {
                 self.leases.await_reconnection(number, until);
             }
         }
         self.stream_lost(stream);
     }
 
-    /// Takes back the items of workers that have not reconnected in time.
+    /// Waits for reconnecting workers as long as their nodes have announced.
+    pub fn extend_reconnections(&mut self, announced: &StreamLeases) {
+        let is_awaited = |it: &Lease| matches!(it.holder, Holder::Reconnecting { .. });
+        for number in self.leases.numbers(is_awaited) {
+            if let Some(until) = announced.awaited_until(number) {
+                self.leases.extend_reconnection(number, until);
+            }
+        }
+    }
+
+    /// Takes back the items of workers that have not reconnected in time, or have probably dropped the result before they did.
     pub fn take_back_reconnecting(&mut self) {
         let now = Instant::now();
         let over = self.leases.numbers(|it| {
@@ -136,6 +201,18 @@ impl Dispatcher {
         });
         for number in over.into_iter().rev() {
             self.lose(number);
+        }
+        let dropped = self.leases.numbers(|it| it.has_outlasted_doubt(self.now));
+        for number in dropped.into_iter().rev() {
+            let lease = self.leases.by_number(number).expect("just seen");
+            tracing::warn!(
+                partition = %self.partition,
+                hub = lease.item.key().hub.0,
+                instance = %lease.item.key().id,
+                name = %lease.class.name,
+                "a work item is offered again, because its worker has probably lost the result while a node restarted"
+            );
+            self.abandon(lease.id, false);
         }
     }
 
@@ -150,12 +227,17 @@ impl Dispatcher {
     }
 }
 
-/// Returns the activity of a lease that an earlier leader gave, or `None` if it is done.
+/// Returns the work of a lease that an earlier leader gave, or `None` if it is done.
 fn leased_item(
     tables: &mut dyn Tables,
     lease: &StreamLease,
 ) -> Result<Option<(Item, Class, Body)>, TableFault> {
     let StreamLease { key, id, .. } = lease;
+    if key.id.is_entity() {
+        let batch = delivered_batch(tables, key, *id)?;
+        let (item, class) = (Item::Batch(key.clone()), Class::of_entity(key));
+        return Ok(batch.map(|it| (item, class, Body::Batch(Arc::new(it)))));
+    }
     let activity = delivered_activity(tables, key, *id)?;
     Ok(activity.map(|activity| {
         let item = Item::Activity(key.clone(), activity.seq);

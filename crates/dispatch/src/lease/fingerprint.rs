@@ -1,15 +1,17 @@
-//! Fingerprints of activities. They are part of the completion token, so that a leader can tell which activity an
+//! Fingerprints of activities and batches. They are part of the completion token, so that a leader can tell which work an
 //! earlier leader has leased: see [`LeaseId`](crate::LeaseId).
 //!
 //! ```text
-//!   bits 63..32  a hash of the execution and the number
-//!   bits 31..0   the activity's number in its instance
+//!                an activity                              a batch
+//!   bits 63..32  a hash of the execution and the number   a hash of the batch's number and request ids
+//!   bits 31..0   its number in the instance               the number of its operations
 //! ```
 //!
 //! A worker without tokens gets a [task alias](task_alias) for the same purpose.
 
+use longhaul_engine::batch::BatchContext;
 use longhaul_types::ExecutionId;
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 const NUMBER_MASK: u64 = u32::MAX as u64;
 
@@ -24,7 +26,16 @@ pub(crate) fn of_activity(execution: &ExecutionId, seq: u64) -> u64 {
     with_number(&hash, seq)
 }
 
-/// Returns the activity's number from a fingerprint.
+/// Returns the fingerprint of a batch.
+pub(crate) fn of_batch(batch: &BatchContext) -> u64 {
+    let requests = batch.operations.iter();
+    let hash = requests.fold(xxh3_64(&batch.batch.to_be_bytes()), |hash, (id, _)| {
+        xxh3_64_with_seed(id.as_bytes(), hash)
+    });
+    (hash & !NUMBER_MASK) | (batch.operations.len() as u64 & NUMBER_MASK)
+}
+
+/// Returns the activity's number, or the number of the batch's operations, from a fingerprint.
 pub(crate) fn number(fingerprint: u64) -> u64 {
     fingerprint & NUMBER_MASK
 }

@@ -1,6 +1,8 @@
 //! Owns the leases of a partition, and keeps the slots and suspects of their streams in step with them.
 //!
 //! ```text
+//!                 ┌──its worker is back────────┐
+//!                 ▼                            │
 //!   claim ──► Connected ──its node stops──► Reconnecting ──time is up──┐
 //!                 └────────────────its stream ends─────────────────────┴──► Lost
 //! ```
@@ -21,8 +23,9 @@ use longhaul_types::{NodeId, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::doubt::Doubt;
 use super::{Asked, Body, Delivery, Holder, Lease, LeaseId, PartialTooLarge};
-use crate::{Effects, HistoryFetch, Item, ItemTracker, LeaseHolder, StreamLease, WorkKind};
+use crate::{Effects, HistoryFetch, Item, ItemTracker, StreamLease, StreamState, WorkKind};
 
 /// The leases that the leader of a partition has given or taken over.
 #[derive(Debug)]
@@ -150,25 +153,18 @@ impl LeaseTable {
         }
     }
 
-    /// Returns the activity leases that no other node knows: those of this node's streams, and those of workers that
+    /// Returns the leases with effects that no other node knows: those of this node's streams, and those of workers that
     /// reconnect. Other nodes know the leases of their own streams.
     pub(crate) fn known_only_here(&self) -> Vec<StreamLease> {
-        let activities = self
-            .all()
-            .filter(|it| matches!(it.body, Body::Activity { .. }));
-        let leases = activities.filter_map(|lease| {
-            let holder = match lease.holder {
-                Holder::Connected(ref it) if it.origin.is_none() => LeaseHolder::Stream(it.id),
-                Holder::Reconnecting { until } => LeaseHolder::Reconnecting { until },
-                Holder::Connected(_) | Holder::Lost => return None,
-            };
-            Some(StreamLease {
-                key: lease.item.key().clone(),
-                id: lease.id,
-                holder,
-            })
-        });
-        leases.collect()
+        self.all().filter_map(StreamLease::of).collect()
+    }
+
+    /// Returns the leases with effects of one stream of this node.
+    pub(crate) fn held_by(&self, stream: u64) -> Vec<StreamLease> {
+        let leases = self.of_stream(stream).into_iter();
+        leases
+            .filter_map(|number| StreamLease::of(self.by_number(number)?))
+            .collect()
     }
 }
 
@@ -236,6 +232,31 @@ impl LeaseTable {
     /// Keeps an item leased while its worker connects to another node.
     pub(crate) fn await_reconnection(&mut self, number: u64, until: Instant) {
         self.set_holder(number, Holder::Reconnecting { until });
+    }
+
+    /// Waits at least until this time for the worker of a lease, if that is reconnecting.
+    pub(crate) fn extend_reconnection(&mut self, number: u64, at_least: Instant) {
+        if let Some(Holder::Reconnecting { until }) =
+            self.leases.get_mut(&number).map(|it| &mut it.holder)
+        {
+            *until = at_least.max(*until);
+        }
+    }
+
+    /// Moves a lease to the stream with which its worker has reconnected.
+    pub(crate) fn reconnect(&mut self, number: u64, stream: &Arc<StreamState>) {
+        self.set_holder(number, Holder::Lost);
+        if let Some(mut lease) = self.leases.remove(&number) {
+            lease.holder = Holder::Connected(stream.clone());
+            self.add(lease);
+        }
+    }
+
+    /// Lets a lease last at most for `max` from now on.
+    pub(crate) fn doubt(&mut self, number: u64, since: Timestamp, max: Duration) {
+        if let Some(lease) = self.leases.get_mut(&number) {
+            lease.doubt = Some(Box::new(Doubt { since, max }));
+        }
     }
 
     fn set_holder(&mut self, number: u64, holder: Holder) -> Option<&Lease> {
@@ -423,7 +444,7 @@ impl LeaseTable {
             return None;
         }
         lease.session.commit();
-        lease.body = Body::Kept;
+        (lease.body, lease.doubt) = (Body::Kept, None);
         let since = std::mem::replace(&mut lease.since, now);
         Some((lease, since))
     }

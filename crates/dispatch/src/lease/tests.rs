@@ -61,7 +61,13 @@ fn the_next_leader_learns_of_an_activity_until_its_worker_is_lost() {
     assert_eq!(holder(&table), Some(LeaseHolder::Stream(stream.state.id)));
     let until = Instant::now();
     table.await_reconnection(id.number, until);
-    assert_eq!(holder(&table), Some(LeaseHolder::Reconnecting { until }));
+    assert_eq!(
+        holder(&table),
+        Some(LeaseHolder::Reconnecting {
+            until,
+            worker: None
+        })
+    );
     table.lose(id.number);
     assert_eq!(holder(&table), None);
     assert!(table.contains(id), "its result still counts");

@@ -527,6 +527,12 @@ impl ItemTracker {
             .flat_map(|items| items.activities.values().map(|entry| entry.state))
     }
 
+    /// Returns the numbers of an instance's activities, in order.
+    pub(crate) fn activity_numbers(&self, key: &InstanceKey) -> impl Iterator<Item = u64> {
+        let items = self.instances.get(key).into_iter();
+        items.flat_map(|items| items.activities.keys().copied())
+    }
+
     /// Returns the parked items of an instance or entity, with their states.
     pub(crate) fn parked_of(&self, key: &InstanceKey) -> Vec<(Item, ItemState)> {
         let items = self.instances.get(key).into_iter();

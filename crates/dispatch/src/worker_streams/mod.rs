@@ -9,6 +9,7 @@
 //!   blocked.rs  reports why streams get none of the waiting work
 //!   pacer.rs    gives a stream no more items than its worker has threads for
 //!   hosted_partition.rs  the partitions of this node, as streams see them
+//!   reconnection.rs  returns their leases to workers whose node has stopped
 //!   remote.rs   the subscriptions of other nodes
 //!   arrivals.rs callers that wait for work without taking it, such as autoscalers
 //!   departures.rs  the work that streams accepted that have ended
@@ -20,6 +21,7 @@ mod claim;
 mod departures;
 mod hosted_partition;
 mod pacer;
+mod reconnection;
 mod remote;
 mod remote_suspects;
 mod repeat;
@@ -40,6 +42,8 @@ pub(crate) use self::claim::first_priority;
 use self::departures::Departures;
 pub use self::hosted_partition::HostedPartition;
 pub use self::pacer::Probe;
+pub use self::reconnection::Reconnects;
+pub(crate) use self::reconnection::Worker;
 use self::remote_suspects::RemoteSuspects;
 pub(crate) use self::repeat::WaitingWork;
 pub use self::stream::WorkerStream;
@@ -51,7 +55,7 @@ use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
 use crate::{
     Backlogs, Capabilities, Class, Extensions, Foreign, Introduction, LeaseHolder, Profile,
-    StreamAddress, StreamLease, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
+    RunTimes, StreamAddress, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
 };
 
 /// The worker streams of this node. Cheap to clone.
@@ -82,6 +86,7 @@ struct Registry {
     /// Claims work of other nodes; not set on a single node.
     client: OnceLock<Client>,
     leases: StreamLeases,
+    run_times: RunTimes,
     backlogs: Backlogs,
     departures: Mutex<Departures>,
     check: CheckState,
@@ -215,7 +220,9 @@ impl WorkerStreams {
     pub(crate) fn new_state(&self, spec: StreamSpec, foreign: Option<Foreign>) -> Arc<StreamState> {
         let id = self.0.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         self.note_capabilities(spec.capabilities);
-        let state = Arc::new(StreamState::new(id, spec, foreign));
+        let mut state = StreamState::new(id, spec, foreign);
+        state.run_times = self.0.run_times.clone();
+        let state = Arc::new(state);
         if state.origin.is_some() {
             let mut foreign = self.0.foreign.lock();
             foreign.retain(|it| it.strong_count() > 0);
@@ -250,23 +257,6 @@ impl WorkerStreams {
         &self.0.leases
     }
 
-    /// Returns the leases that no other node may know after this one has stopped. Their workers are marked as
-    /// reconnecting.
-    pub(crate) fn leases_at_stop(&self) -> Vec<StreamLease> {
-        let mut leases = self.0.leases.all();
-        for partition in self.partitions().iter() {
-            leases.extend(
-                partition
-                    .read(|it| it.leases.known_only_here())
-                    .unwrap_or_default(),
-            );
-        }
-        for lease in &mut leases {
-            lease.holder = lease.holder.without_stream();
-        }
-        leases
-    }
-
     /// Returns whether there may be leases that a new leader on this node does not know.
     pub fn may_hold_leases(&self) -> bool {
         self.0.client.get().is_some() || !self.0.leases.is_empty()
@@ -284,7 +274,11 @@ impl WorkerStreams {
             client.request_leases(request).await;
         }
         let leases = self.0.leases.in_range(partition.range());
-        self.0.leases.end(leases.iter().map(|it| it.id.parts().0));
+        // Those of reconnecting workers stay, because the leader does not know their identities.
+        let of_streams = leases
+            .iter()
+            .filter(|it| matches!(it.holder, LeaseHolder::Stream(_)));
+        self.0.leases.end(of_streams.map(|it| it.id.number));
         for lease in leases {
             match lease.holder {
                 LeaseHolder::Reconnecting { .. } => {
@@ -344,7 +338,7 @@ impl WorkerStreams {
     pub(crate) fn close(&self, state: &Arc<StreamState>) {
         let draining = self.is_draining();
         if draining {
-            self.0.leases.reconnect_stream(state.id);
+            self.await_reconnection(state);
         }
         self.0.leases.end_stream(state.id);
         self.record_departure(&state.spec);
@@ -362,6 +356,7 @@ impl WorkerStreams {
 
     /// Leases no more work to any stream. Each stream ends when none of its items is leased.
     pub fn drain(&self) {
+        self.find_ambiguous_workers();
         self.0.draining.store(true, Ordering::Release);
         let by_hub = self.0.by_hub.read();
         for state in by_hub.values().flat_map(|of_hub| &of_hub.streams) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use longhaul_types::{HubId, PartitionId};
 
 use super::WorkerStreams;
-use crate::claims::{Client, Subscription};
+use crate::claims::{Client, Leased, Subscription};
 use crate::{Class, StreamLease, StreamState, Takeover, WorkKind};
 
 /// Pause between two checks for work that streams here have not taken. Other nodes are told about it at the second one. The delay
@@ -119,13 +119,17 @@ impl WorkerStreams {
         let partition = partitions.iter().find(|it| it.id() == id);
         let mut ended = Vec::new();
         for lease in leases {
-            let takeover = partition.map_or(Takeover::Declined, |it| it.take_over(lease, stream));
+            let takeover = match partition {
+                Some(partition) => partition.take_over(lease, stream),
+                None if id == Leased::ANY_PARTITION => self.take_over_anywhere(lease, stream),
+                None => Takeover::Declined,
+            };
             match (takeover, stream) {
                 (Takeover::Ended, _) => ended.push(lease.id.parts().0),
                 (Takeover::Declined, Some(stream)) => {
                     // The stream's node has reserved a slot for the report, and frees it when it gets the notice.
-                    stream.take_slot(WorkKind::Activity);
-                    stream.free_slot(WorkKind::Activity);
+                    stream.take_slot(lease.kind());
+                    stream.free_slot(lease.kind());
                 }
                 (Takeover::Declined, None) | (Takeover::Taken, _) => {}
             }

@@ -75,6 +75,11 @@ impl WorkerStream {
 
     /// Records that the worker has closed the stream. It gets no new items, and keeps those that it has until it is dropped.
     pub fn close(&self) {
+        // Some SDKs close their stream when its node stops, and then open another one.
+        let is_finishing = !self.worker_streams.is_draining();
+        self.state
+            .is_finishing
+            .store(is_finishing, Ordering::SeqCst);
         self.state.is_closed.store(true, Ordering::SeqCst);
         self.worker_streams
             .drain_streams(self.state.spec.hub, |it| it.id == self.state.id);
@@ -85,8 +90,8 @@ impl WorkerStream {
     #[must_use]
     pub fn awaits_completions(&self) -> bool {
         let [_, activities, batches] = self.state.leased();
-        let may_call =
-            !self.state.expired.load(Ordering::Relaxed) && !self.worker_streams.is_draining();
+        let may_call = !self.state.expired.load(Ordering::Relaxed)
+            && self.state.is_finishing.load(Ordering::SeqCst);
         self.state.is_closed.load(Ordering::SeqCst) && may_call && activities + batches > 0
     }
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_dispatch::{LeaseId, Superseded, WorkKind};
 use longhaul_engine::InstanceKey;
-use longhaul_partition::{Partition, ProposeError};
+use longhaul_partition::{ActivityResult, Partition, ProposeError};
 use longhaul_proto::sidecar::{ActivityResponse, CompleteTaskResponse};
 use longhaul_routing::{CompletionKind, PartitionClient};
 use longhaul_types::{HubId, InstanceId};
@@ -80,7 +80,7 @@ fn find(
     Ok(found.map(|(client, lease)| (client, Some(lease))))
 }
 
-/// Completes the activity if it is leased here.
+/// Completes the activity if it is leased here, or if this is its first successful result.
 pub(super) async fn complete(
     context: &CompletionContext,
     partition: &Partition,
@@ -89,20 +89,37 @@ pub(super) async fn complete(
     worker: Option<Arc<str>>,
     response: Box<ActivityResponse>,
 ) -> Result<Completed<Box<ActivityResponse>>, ProposeError> {
-    let lease = match lease {
+    let (key, delivery) = match lease {
         Some(id) => {
             let token = &response.completion_token;
-            let key = context.partitions.instance_of_token(hub, token);
-            key.and_then(|key| partition.activity_lease(&key, id))
+            (
+                context.partitions.instance_of_token(hub, token),
+                Superseded::Lease(id),
+            )
         }
         None => {
             let id = InstanceId::trusted(response.instance_id.as_str());
-            let key = InstanceKey::new(hub, id);
-            // Boxed, because it would enlarge the future of every call.
-            Box::pin(partition.activity_lease_of(&key, response.task_id)).await
+            (
+                Some(InstanceKey::new(hub, id)),
+                Superseded::TaskId(response.task_id),
+            )
         }
     };
-    let Some(lease) = lease.map(|it| it.by(worker)) else {
+    let Some(key) = key else {
+        return Ok(Completed::NotLeased(response));
+    };
+    let lease = match lease {
+        Some(id) => partition.activity_lease(&key, id),
+        // Boxed, because it would enlarge the future of every call.
+        None => Box::pin(partition.activity_lease_of(&key, response.task_id)).await,
+    };
+    let superseded = || {
+        // A result above the limit becomes a failure, too.
+        let result = from_proto::activity_result((*response).clone(), &context.limits_in(hub));
+        let is_success = matches!(result, ActivityResult::Completed(_));
+        is_success.then(|| partition.superseded_activity(&key, delivery))?
+    };
+    let Some(lease) = lease.or_else(superseded).map(|it| it.by(worker)) else {
         return Ok(Completed::NotLeased(response));
     };
     let result = from_proto::activity_result(*response, &context.limits_in(hub));

@@ -29,6 +29,7 @@ pub(super) async fn call(
             complete(context, &partition, hub, lease, result).await
         };
         completion::run(&client, hub, CompletionKind::Batch, None, result, here).await?;
+        service.end_stream_lease(Some(lease));
     }
     Ok(CompleteTaskResponse {})
 }
@@ -41,7 +42,14 @@ pub(super) async fn complete(
     lease: LeaseId,
     mut result: EntityBatchResult,
 ) -> Result<Completed<EntityBatchResult>, ProposeError> {
-    let Some(lease) = partition.batch_lease(lease) else {
+    let of_earlier_leader = || {
+        let key = context
+            .partitions
+            .instance_of_token(hub, &result.completion_token)?;
+        partition.take_over_completed(&key, lease);
+        partition.batch_lease(lease)
+    };
+    let Some(lease) = partition.batch_lease(lease).or_else(of_earlier_leader) else {
         return Ok(Completed::NotLeased(result));
     };
     let token = std::mem::take(&mut result.completion_token);

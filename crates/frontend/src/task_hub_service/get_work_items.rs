@@ -1,9 +1,10 @@
 //! GetWorkItems: opens a worker's stream.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use longhaul_auth::StreamHolder;
-use longhaul_dispatch::{Introduction, StreamSpec, ThreadPool};
+use longhaul_dispatch::{Introduction, Reconnects, StreamSpec, ThreadPool, WorkerIdentity};
 use longhaul_proto::sidecar::GetWorkItemsRequest;
 use tonic::{Request, Status};
 
@@ -15,12 +16,21 @@ use crate::user_agent;
 use crate::work_item_stream::WorkItemStream;
 use crate::work_source::WorkSource;
 
+/// How long a closed stream keeps its leases behind a proxy. The proxy's connection outlives a worker that crashes, so it proves nothing.
+const PROXIED_GRACE: Duration = Duration::from_secs(30);
+
+/// The same on a worker's own connection. The limit only matters if a proxy adds no header, or a process gives up its worker and
+/// keeps the connection for a client.
+const DIRECT_GRACE: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// A requested worker stream, and the worker that requests it.
 pub(crate) struct Asked {
     pub(crate) spec: StreamSpec,
     introduction: Introduction,
     connection: Option<ClientConnection>,
+    identity: Option<WorkerIdentity>,
     closed: Option<ConnectionClosed>,
+    grace: Duration,
     call: Option<u64>,
     /// Set if the stream has to be paced.
     pool: Option<ThreadPool>,
@@ -48,7 +58,7 @@ pub(crate) async fn asked(
     request: Request<GetWorkItemsRequest>,
 ) -> Result<Asked, Status> {
     let connection: Option<ClientConnection> = request.extensions().get().copied();
-    let closed = request.extensions().get().cloned();
+    let closed: Option<ConnectionClosed> = request.extensions().get().cloned();
     let hub = service.hub(request.metadata()).await?;
     service.check_not_draining()?;
     let config = &service.dependencies.config;
@@ -60,6 +70,19 @@ pub(crate) async fn asked(
         address: connection.map(|it| it.client),
         subject: holder.map(|holder| holder.subject.clone()),
         at: service.dependencies.clock.now(),
+    };
+    let (subject, sdk) = (introduction.subject.as_deref(), introduction.sdk.as_deref());
+    let identity = match &worker_id {
+        // A worker within this process ends with it, although the next process uses the same name.
+        _ if closed.is_none() => None,
+        Some(id) => Some(WorkerIdentity::named(hub, subject, id)),
+        None => metadata::forwarded_for(request.metadata())
+            .or(connection.map(|it| it.client.ip()))
+            .map(|address| WorkerIdentity::nameless(hub, subject, address, sdk)),
+    };
+    let grace = match metadata::is_proxied(request.metadata()) {
+        true => PROXIED_GRACE,
+        false => DIRECT_GRACE,
     };
     tracing::debug!(
         worker_id,
@@ -78,7 +101,9 @@ pub(crate) async fn asked(
         spec,
         introduction,
         connection,
+        identity,
         closed,
+        grace,
         call,
         pool: None,
     })
@@ -90,6 +115,11 @@ pub(crate) fn open(service: &TaskHubService, asked: Asked) -> WorkItemStream {
     if let Some(pool) = asked.pool {
         session.pace(pool, dependencies.router.node(), asked.introduction.at);
     }
+    if let Some(identity) = asked.identity {
+        let sdk = asked.introduction.sdk.as_deref();
+        let reconnects = sdk.map_or(Reconnects::WhileRunning, user_agent::reconnects);
+        session.identify(identity, reconnects);
+    }
     session.introduce(asked.introduction);
     if let Some(connection) = asked.connection {
         session.came_on(connection.number);
@@ -98,8 +128,7 @@ pub(crate) fn open(service: &TaskHubService, asked: Asked) -> WorkItemStream {
         session.opened_by(call);
     }
     WorkItemStream::new(
-        WorkSource::new(session, dependencies.router.clone())
-            .with_grace(asked.closed, dependencies.config.closed_stream_grace),
+        WorkSource::new(session, dependencies.router.clone()).with_grace(asked.closed, asked.grace),
         dependencies.config.health_ping_interval,
         Arc::clone(&service.meters),
     )

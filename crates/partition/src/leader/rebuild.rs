@@ -179,16 +179,15 @@ impl Leader {
         Ok(true)
     }
 
-    /// Returns whether it is still unknown which activities from before this leadership are leased.
+    /// Returns whether it is still unknown which activities and batches from before this leadership are leased.
     pub(crate) fn is_withholding(&self) -> bool {
         self.awaits_leases()
             && (self.unread.is_some()
                 || self.read_early.is_some()
                 || !self.withheld.is_empty()
-                || self
-                    .dispatcher
-                    .paging()
-                    .has_unread(Some(WorkKind::Activity)))
+                || [WorkKind::Activity, WorkKind::Entity]
+                    .into_iter()
+                    .any(|kind| self.dispatcher.paging().has_unread(Some(kind))))
     }
 
     pub(super) fn activities(&self) -> Activities {
@@ -209,7 +208,7 @@ impl Leader {
         self.earlier == EarlierLeases::Yielded
     }
 
-    /// Offers the activities from before this leadership that are not leased, now and when they are read.
+    /// Offers the activities and batches from before this leadership that are not leased, now and when they are read.
     pub(crate) fn offer_withheld(&mut self) {
         if self.is_superseded() {
             return;

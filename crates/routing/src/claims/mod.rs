@@ -17,6 +17,7 @@ use longhaul_peer::{ConnectionEvents, RpcCaller, RpcCallerId, RpcEndpoint};
 use longhaul_types::NodeId;
 
 use self::transport::RpcTransport;
+pub use self::wire::stored::{encode_stored_leases, restore_leases};
 
 /// The first byte of a `ClaimRequest`.
 pub const KIND: u8 = 1;

@@ -2,6 +2,7 @@
 
 mod leased;
 mod pushed;
+pub(super) mod stored;
 
 use std::time::Duration;
 

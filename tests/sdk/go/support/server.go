@@ -78,8 +78,6 @@ func (s *Server) Start(t testing.TB) {
 		arguments = append(arguments, "--data", filepath.Join(s.directory, "data"))
 	}
 	s.process = exec.Command(binary(t), arguments...)
-	// Longer than Deadline, so that a scenario fails if a stopped worker keeps its activities.
-	s.process.Env = append(os.Environ(), "LONGHAUL_WORK_ITEMS__CLOSED_STREAM_GRACE=10m")
 	s.process.Stdout, s.process.Stderr = log, log
 	// Whatever becomes of the test program, its server does not outlive it.
 	s.process.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}

@@ -121,25 +121,28 @@ impl Registry {
         (!returned.tokens.is_empty()).then_some((node.link, returned))
     }
 
-    /// Returns a message with the activities among these items if their stream has closed. While this node stops, the leader
+    /// Returns messages with the activities and batches among these items if their stream has closed. While this node stops, the leader
     /// would otherwise keep their leases for a worker that never got them.
     pub(in crate::claims) fn undeliverable(
         &self,
         from: NodeId,
         stream: u64,
         items: &[EncodedItem],
-    ) -> Option<Return> {
+    ) -> Vec<Return> {
         if self.streams.contains_key(&stream) {
-            return None;
+            return Vec::new();
         }
-        let kind = WorkKind::Activity;
-        let activities = items.iter().filter(|it| it.kind == kind);
-        let returned = Returned {
-            stream,
-            kind,
-            tokens: activities.map(|it| it.token.clone()).collect(),
+        let of_kind = |kind| {
+            let items = items.iter().filter(|it| it.kind == kind);
+            let returned = Returned {
+                stream,
+                kind,
+                tokens: items.map(|it| it.token.clone()).collect(),
+            };
+            (!returned.tokens.is_empty()).then_some((self.nodes.get(&from)?.link, returned))
         };
-        (!returned.tokens.is_empty()).then_some((self.nodes.get(&from)?.link, returned))
+        let kinds = [WorkKind::Activity, WorkKind::Entity];
+        kinds.into_iter().filter_map(of_kind).collect()
     }
 
     /// Hands a stream the pushed items that are within its limits. Returns whether some are left.

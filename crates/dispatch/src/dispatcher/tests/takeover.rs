@@ -1,7 +1,7 @@
 //! Tests of leases that earlier leaders gave.
 
 use super::*;
-use crate::{LeaseHolder, StreamLease};
+use crate::{LeaseHolder, Runs, StreamLease, Superseded};
 
 impl Fixture {
     /// Creates an instance with an activity, and leases the activity to a worker.
@@ -84,7 +84,7 @@ fn an_activity_that_no_worker_has_is_offered() {
 }
 
 #[test]
-fn a_result_counts_until_the_activity_is_handed_out_again() {
+fn a_result_takes_over_its_lease_until_the_activity_is_handed_out_again() {
     for again in [false, true] {
         let mut fixture = Fixture::new();
         let stream = fixture.stream(10, None);
@@ -119,16 +119,131 @@ async fn an_activity_waits_a_limited_time_for_its_worker_to_reconnect() {
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
 
     // The next leader waits no longer than this one would have.
-    tokio::time::advance(Duration::from_secs(30)).await;
+    tokio::time::advance(RECONNECT_MAX / 2).await;
     let kept = fixture.change_leader();
     assert!(matches!(kept[0].holder, LeaseHolder::Reconnecting { .. }));
     fixture.withhold("a");
     assert_eq!(fixture.take_over(&kept[0], None), Takeover::Taken);
     assert!(fixture.take_back_reconnecting().is_empty());
     assert!(fixture.claim(&stream, WorkKind::Activity).is_empty());
-    tokio::time::advance(Duration::from_secs(15)).await;
+    tokio::time::advance(RECONNECT_MAX / 2).await;
     assert!(fixture.take_back_reconnecting().is_empty());
     assert_eq!(fixture.claim(&stream, WorkKind::Activity).len(), 1);
+}
+
+const HOUR: Duration = Duration::from_secs(60 * 60);
+
+impl Fixture {
+    /// Leases an activity, stops the node of its stream, and lets the worker return with another stream.
+    fn return_to_new_stream(&mut self) -> (StreamLease, WorkerStream) {
+        let (old, new) = (self.stream(10, None), self.stream(1, None));
+        self.lease_activity("a", &old);
+        let lease = StreamLease {
+            doubt_max: Some(HOUR),
+            ..self.dispatcher.leases.held_by(old.state.id).remove(0)
+        };
+        self.stream_reconnects(old.state.id);
+        assert_eq!(self.take_over(&lease, Some(&new)), Takeover::Taken);
+        assert_eq!((old.state.out(), new.state.out()), (0, 1));
+        (lease, new)
+    }
+
+    /// Lets time pass, and returns whether the stream has lost its only item then.
+    fn loses_item_after(&mut self, time: Duration, stream: &WorkerStream) -> bool {
+        self.now = self.now + time;
+        self.dispatcher.time_is(self.now);
+        self.take_back_reconnecting();
+        self.assert_consistent();
+        stream.state.out() == 0
+    }
+}
+
+#[test]
+fn a_returned_lease_stays_in_doubt_under_the_next_leader_and_ends_without_a_confirmation() {
+    let mut fixture = Fixture::new();
+    let (lease, stream) = fixture.return_to_new_stream();
+    let kept = fixture.change_leader();
+    fixture.dispatcher.time_is(fixture.now);
+    assert_eq!(fixture.take_over(&kept[0], Some(&stream)), Takeover::Taken);
+    assert!(!fixture.loses_item_after(HOUR / 2, &stream));
+    fixture.dispatcher.confirm(lease.id.number);
+    assert!(!fixture.loses_item_after(HOUR / 2, &stream));
+    assert!(fixture.loses_item_after(HOUR / 2, &stream));
+    assert_eq!(fixture.claim(&stream, WorkKind::Activity).len(), 1);
+}
+
+#[test]
+fn a_doubt_ends_sooner_if_enough_runs_of_the_activity_were_short() {
+    let minute = Duration::from_secs(60);
+    for (count, ends) in [(9, false), (10, true)] {
+        let mut fixture = Fixture::new();
+        let (_, stream) = fixture.return_to_new_stream();
+        let (name, longest) = ((HUB, WorkKind::Activity, "X".into()), minute);
+        let run_times = fixture.worker_streams.run_times();
+        run_times.add(name, Runs { count, longest });
+        assert!(!fixture.loses_item_after(3 * minute, &stream));
+        assert_eq!(fixture.loses_item_after(minute, &stream), ends, "{count}");
+    }
+}
+
+#[test]
+fn a_long_run_is_recorded() {
+    let mut fixture = Fixture::new();
+    let stream = fixture.stream(10, None);
+    let lease = fixture.lease_activity("a", &stream);
+    fixture.loses_item_after(HOUR, &stream);
+    fixture.finish(lease);
+    let runs = Vec::from_iter(fixture.worker_streams.run_times().all().into_values());
+    assert_eq!(
+        runs,
+        [Runs {
+            count: 1,
+            longest: HOUR
+        }]
+    );
+}
+
+#[test]
+fn a_late_report_does_not_revive_an_abandoned_lease() {
+    let mut fixture = Fixture::new();
+    let (lease, stream) = fixture.return_to_new_stream();
+    fixture.abandon(lease.id, false);
+    assert_eq!(fixture.take_over(&lease, Some(&stream)), Takeover::Ended);
+}
+
+#[test]
+fn the_result_of_a_superseded_delivery_counts_once() {
+    for has_token in [true, false] {
+        let mut fixture = Fixture::new();
+        let (first, second) = (fixture.stream(10, None), fixture.stream(10, None));
+        let old = fixture.lease_activity("a", &first);
+        let alias = fixture
+            .dispatcher
+            .leases
+            .get(old)
+            .and_then(Lease::task_alias);
+        let delivery = match has_token {
+            true => Superseded::Lease(old),
+            false => Superseded::TaskId(alias.expect("an activity")),
+        };
+        fixture.stream_lost(first.state.id);
+        let new = lease_of(&fixture.claim(&second, WorkKind::Activity)[0]);
+        let begin = |fixture: &mut Fixture, id| {
+            let (tables, key) = (&mut fixture.tables, Fixture::key(id));
+            let begun = fixture
+                .dispatcher
+                .superseded_activity(tables, &key, delivery);
+            begun.expect("memory does not break")
+        };
+        assert!(begin(&mut fixture, "b").is_none());
+        let (id, activity) = begin(&mut fixture, "a").expect("it has no result");
+        // A commit that fails leaves the other delivery alone.
+        fixture.dispatcher.settle(id, Settled::Over);
+        assert!(fixture.dispatcher.leases.contains(new));
+        assert_eq!(fixture.commit(activity), Reply::Done);
+        assert!(begin(&mut fixture, "a").is_none());
+        assert!(fixture.dispatcher.begin_activity(new).is_none());
+    }
 }
 
 #[test]

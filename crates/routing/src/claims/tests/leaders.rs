@@ -1,6 +1,7 @@
 //! Tests of claims while the leaders of partitions change, and while links are cut.
 
 use longhaul_dispatch::claims::LeasesRequest;
+use longhaul_dispatch::{RECONNECT_MAX, Reconnects, UNSEEN_MAX, WorkerIdentity};
 
 use super::*;
 use crate::testing::{BYSTANDER, Cluster, NoCompletions, REPLICAS, done, partition_of};
@@ -165,12 +166,75 @@ async fn an_activity_stays_leased_to_a_worker_whose_node_stops() {
         activity,
     } = leased;
     drop(stream);
-    let waits = timeout(Duration::from_secs(40), other.next()).await;
+    let waits = timeout(RECONNECT_MAX.mul_f32(0.95), other.next()).await;
     assert!(waits.is_err(), "{waits:?}");
     let again = next(&mut other).await;
     assert_eq!(again.key(), &key("a"));
     assert_ne!(again.token(), activity.token());
     drop(cluster);
+}
+
+fn open_as(router: &crate::Router, name: &str) -> WorkerStream {
+    let stream = router.worker_streams().open(StreamSpec {
+        worker_id: Some(name.to_owned()),
+        ..open(router).spec().clone()
+    });
+    stream.identify(
+        WorkerIdentity::named(HUB, None, name),
+        Reconnects::WhileRunning,
+    );
+    stream
+}
+
+/// Does what a node does for its workers when it stops.
+async fn stop(router: &crate::Router, stream: WorkerStream) {
+    router.worker_streams().drain();
+    router.announce_stop().await;
+    drop(stream);
+    router.announce_stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_keeps_its_activity_and_its_slot_while_one_node_after_the_other_stops() {
+    for first in REPLICAS {
+        let mut leased = Leased::start().await;
+        let identity = WorkerIdentity::named(HUB, None, "w");
+        leased.stream.identify(identity, Reconnects::WhileRunning);
+        let [second, third] = [1, 2].map(|step| {
+            let mut nodes = REPLICAS.into_iter().cycle().skip_while(|it| *it != first);
+            nodes.nth(step).expect("endless")
+        });
+        let mut other = open_as(leased.cluster.router(third), "other");
+        let mut node = BYSTANDER;
+        for next in [first, second] {
+            let placeholder = open(leased.cluster.router(third));
+            let stream = std::mem::replace(&mut leased.stream, placeholder);
+            stop(leased.cluster.router(node), stream).await;
+            leased.move_leader().await;
+            assert!(timeout(RECONNECT_MAX / 2, other.next()).await.is_err());
+            (node, leased.stream) = (next, open_as(leased.cluster.router(next), "w"));
+            assert!(timeout(RECONNECT_MAX, other.next()).await.is_err());
+            assert_eq!(leased.cluster.router(next).worker_streams().out(), 1);
+            assert_eq!(leased.cluster.router(third).worker_streams().out(), 0);
+        }
+        leased.respond().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_is_shutting_down_keeps_its_activity_for_longer_when_its_node_stops() {
+    let Leased {
+        cluster, stream, ..
+    } = Leased::start().await;
+    let mut other = open(cluster.router(REPLICAS[0]));
+    stream.close();
+    stop(cluster.router(BYSTANDER), stream).await;
+    assert!(
+        timeout(UNSEEN_MAX.mul_f32(0.99), other.next())
+            .await
+            .is_err()
+    );
+    assert!(timeout(RECONNECT_MAX, other.next()).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -249,6 +313,6 @@ async fn a_node_behind_a_cut_link_is_asked_for_its_workers_and_announces_its_sto
     let mut other = open(leased.cluster.router(leader));
     leased.cluster.router(BYSTANDER).announce_stop().await;
     drop(leased.stream);
-    let waits = timeout(Duration::from_secs(40), other.next()).await;
+    let waits = timeout(RECONNECT_MAX.mul_f32(0.95), other.next()).await;
     assert!(waits.is_err(), "{waits:?}");
 }

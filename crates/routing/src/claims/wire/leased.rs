@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use longhaul_dispatch::claims::{Leased, LeasedByStream, LeasesRequest};
-use longhaul_dispatch::{LeaseHolder, LeaseId, RECONNECT_MAX, StreamLease, WorkKind};
+use longhaul_dispatch::{LeaseHolder, LeaseId, StreamLease, UNSEEN_MAX, WorkKind, WorkerIdentity};
 use longhaul_engine::InstanceKey;
 use longhaul_proto::routing::v1 as proto;
 use longhaul_types::{HashRange, HubId, InstanceId, PartitionId};
@@ -71,14 +71,19 @@ pub(super) fn to_wire(leased: Leased) -> proto::Leased {
 /// Encodes the leases of workers that reconnect, each with the time that is left for that.
 pub(super) fn reconnecting_to_wire(leases: &[StreamLease]) -> Vec<proto::Reconnecting> {
     let to_wire = |lease: &StreamLease| {
-        let left = match lease.holder {
-            LeaseHolder::Reconnecting { until } => until.duration_since(Instant::now()),
-            LeaseHolder::Stream(_) => Duration::ZERO,
+        let (left, worker) = match lease.holder {
+            LeaseHolder::Reconnecting { until, worker } => {
+                (until.duration_since(Instant::now()), worker)
+            }
+            LeaseHolder::Stream(_) => (Duration::ZERO, None),
         };
         proto::Reconnecting {
             hub_id: lease.key.hub.0,
             lease: Some(lease_to_wire(lease)),
             millis: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
+            worker: worker
+                .map(|it| Bytes::copy_from_slice(&it.0))
+                .unwrap_or_default(),
         }
     };
     leases.iter().map(to_wire).collect()
@@ -88,10 +93,15 @@ pub(super) fn reconnecting_from_wire(
     leases: Vec<proto::Reconnecting>,
 ) -> Result<Vec<StreamLease>, Malformed> {
     let from_wire = |it: proto::Reconnecting| {
-        let left = Duration::from_millis(it.millis).min(RECONNECT_MAX);
+        let left = Duration::from_millis(it.millis).min(UNSEEN_MAX);
         let until = Instant::now() + left;
         let lease = it.lease.ok_or(Malformed::Missing("a lease"))?;
-        lease_from_wire(lease, HubId(it.hub_id), LeaseHolder::Reconnecting { until })
+        let worker = it.worker[..].try_into().ok().map(WorkerIdentity);
+        lease_from_wire(
+            lease,
+            HubId(it.hub_id),
+            LeaseHolder::Reconnecting { until, worker },
+        )
     };
     leases.into_iter().map(from_wire).collect()
 }
@@ -130,6 +140,7 @@ fn lease_to_wire(lease: &StreamLease) -> proto::Lease {
         instance_id: lease.key.id.as_str().to_owned(),
         number,
         nonce,
+        doubt_seconds: lease.doubt_max.map(|it| it.as_secs()),
     }
 }
 
@@ -145,5 +156,6 @@ fn lease_from_wire(
         key: InstanceKey::new(hub, InstanceId::trusted(lease.instance_id)),
         id: LeaseId::from_parts(lease.number, lease.nonce),
         holder,
+        doubt_max: lease.doubt_seconds.map(Duration::from_secs),
     })
 }

@@ -83,6 +83,7 @@ fn ask() -> impl Strategy<Value = Ask> {
             key: InstanceKey::new(profile.hub, InstanceId::trusted(id)),
             id: lease,
             holder: LeaseHolder::Stream(stream),
+            doubt_max: (stream % 2 == 0).then(|| Duration::from_secs(stream >> 40)),
         });
         LeasedByStream {
             stream,

@@ -4,6 +4,7 @@ mod access;
 mod api;
 mod certificates;
 mod hubs;
+mod leases;
 mod monitoring;
 mod operating;
 mod purging;

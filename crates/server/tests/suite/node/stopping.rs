@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::poll;
 use http::StatusCode;
-use longhaul_config::Config;
 use longhaul_node::data_dir::{DataDir, Fresh};
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient as Stub;
@@ -21,7 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::node::support::{
-    Http, channel, connect_to, dashboard_port, get, new_dir, start, start_in,
+    Http, channel, connect_to, dashboard_port, get, new_dir, start_in, start_with_grace,
 };
 
 async fn open_stream(stub: &mut Stub<Channel>) -> Streaming<WorkItem> {
@@ -90,11 +89,7 @@ async fn stub(node: &Server) -> Stub<Channel> {
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_may_finish_what_they_hold() {
     let dir = new_dir();
-    let node = start(&dir, |config| {
-        config.node.shutdown_grace = Duration::from_secs(8)
-    })
-    .await
-    .expect("starts");
+    let node = start_with_grace(&dir, Duration::from_secs(8)).await;
     let mut stub = stub(&node).await;
     let mut stream = open_stream(&mut stub).await;
     let item = begin(&mut stub, &mut stream, "a").await;
@@ -129,8 +124,7 @@ async fn workers_may_finish_what_they_hold() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unfinished_work_is_offered_after_the_next_start() {
     let dir = new_dir();
-    let impatient = |config: &mut Config| config.node.shutdown_grace = Duration::ZERO;
-    let node = start(&dir, impatient).await.expect("starts");
+    let node = start_with_grace(&dir, Duration::ZERO).await;
     let mut stub = stub(&node).await;
     let mut stream = open_stream(&mut stub).await;
     begin(&mut stub, &mut stream, "a").await;
@@ -139,7 +133,7 @@ async fn unfinished_work_is_offered_after_the_next_start() {
     assert_eq!(end.code(), Code::Unavailable, "{end}");
     assert!(end.message().contains("cannot wait any longer"), "{end}");
 
-    let node = start(&dir, impatient).await.expect("starts");
+    let node = start_with_grace(&dir, Duration::ZERO).await;
     let mut stub = self::stub(&node).await;
     let mut stream = open_stream(&mut stub).await;
     let item = next(&mut stream).await.expect("the stream is open");

@@ -30,6 +30,17 @@ pub(crate) async fn start(
     dir: &TempDir,
     change: impl FnOnce(&mut Config),
 ) -> anyhow::Result<Server> {
+    Server::start(setup(dir, change)?).await
+}
+
+/// Starts a node in `dir` that waits this long for its workers when it stops.
+pub(crate) async fn start_with_grace(dir: &TempDir, grace: Duration) -> Server {
+    let setup = setup(dir, |_| {}).expect("valid");
+    let started = Server::start(ServerSetup { grace, ..setup }).await;
+    started.expect("starts")
+}
+
+fn setup(dir: &TempDir, change: impl FnOnce(&mut Config)) -> anyhow::Result<ServerSetup> {
     let mut config = Config::dev();
     config.node.data_dir = dir.path().join("data");
     config.listen.grpc.port = 0;
@@ -42,7 +53,7 @@ pub(crate) async fn start(
     setup.machine.on_fault = FaultHandler::new(|cause| panic!("{cause}"));
     // Tests start the node again in the same process.
     setup.close_timeout = Duration::from_secs(60);
-    Server::start(setup).await
+    Ok(setup)
 }
 
 /// Starts a node in `dir`, with the defaults of `longhaul dev`.

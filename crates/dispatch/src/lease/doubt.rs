@@ -1,0 +1,102 @@
+//! Leases that have returned to their worker after a node has stopped.
+//!
+//! Most SDKs drop a result that they cannot send, and no SDK reports which items it is running. So such a lease is *in doubt*: its
+//! worker may still run the item, or may never respond. It ends once the item has taken implausibly long.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use longhaul_types::{HubId, Timestamp};
+use parking_lot::Mutex;
+
+use super::Lease;
+use crate::{RECONNECT_MAX, WorkKind};
+
+/// Number of recorded runs from which their longest one is trusted.
+const RUNS_MIN: u32 = 10;
+
+/// How many times longer than the longest recorded run an item in doubt may take.
+const MARGIN: u32 = 4;
+
+/// All runs of this length are recorded. Of the shorter ones, only a sample is.
+const LONG: Duration = Duration::from_secs(5);
+
+/// Maximum number of names whose runs are recorded.
+const NAMES_MAX: usize = 4_096;
+
+/// The doubt about one lease.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Doubt {
+    /// When the lease returned, or was last confirmed.
+    pub(crate) since: Timestamp,
+    /// How long it lasts at most from then on.
+    pub(crate) max: Duration,
+}
+
+/// The task hub, the kind and the name of activities or entities.
+pub type RunName = (HubId, WorkKind, Arc<str>);
+
+/// The recorded runs of one name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Runs {
+    /// Their number.
+    pub count: u32,
+    /// The duration of the longest one.
+    pub longest: Duration,
+}
+
+/// The runs that the leaders on this node have seen. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct RunTimes(Arc<Mutex<BTreeMap<RunName, Runs>>>);
+
+impl RunTimes {
+    /// Adds runs to those of a name.
+    pub fn add(&self, name: RunName, more: Runs) {
+        let mut names = self.0.lock();
+        if names.len() < NAMES_MAX || names.contains_key(&name) {
+            let runs = names.entry(name).or_default();
+            runs.count = runs.count.saturating_add(more.count);
+            runs.longest = runs.longest.max(more.longest);
+        }
+    }
+
+    /// Returns the runs of all names.
+    #[must_use]
+    pub fn all(&self) -> BTreeMap<RunName, Runs> {
+        self.0.lock().clone()
+    }
+
+    /// Records the run of an activity or a batch, if it is long or in the sample.
+    pub(super) fn record(&self, lease: &Lease, longest: Duration) {
+        // The upper bits of a fingerprint are a hash, so this samples one run in 64.
+        if longest >= LONG || lease.id.nonce >> 58 == 0 {
+            // The run under a lease of an earlier leader has taken longer than this leader knows.
+            let count = lease.delivery.waited.is_some().into();
+            self.add(lease.run_name(), Runs { count, longest });
+        }
+    }
+
+    /// Returns how long an item with this name may plausibly take; `None` if too few runs are known.
+    fn plausible(&self, name: &RunName) -> Option<Duration> {
+        let runs = self.0.lock().get(name).copied()?;
+        (runs.count >= RUNS_MIN).then(|| runs.longest.saturating_mul(MARGIN).max(RECONNECT_MAX))
+    }
+}
+
+impl Lease {
+    fn run_name(&self) -> RunName {
+        let (hub, kind, name) = self.work();
+        (hub, kind, name.clone())
+    }
+
+    /// Returns whether it has been in doubt for so long that its worker has probably dropped the result.
+    pub(crate) fn has_outlasted_doubt(&self, now: Timestamp) -> bool {
+        let (Some(doubt), Some(stream)) = (&self.doubt, self.stream()) else {
+            return false;
+        };
+        let plausible = stream.run_times.plausible(&self.run_name());
+        let max = plausible.map_or(doubt.max, |it| it.min(doubt.max));
+        self.is_running() && now.since(doubt.since) >= max
+    }
+}

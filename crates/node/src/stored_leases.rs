@@ -1,0 +1,33 @@
+//! Keeps the leases of workers from a graceful stop until the next start. Without them, running work would only be repeated, so no
+//! error here stops the node.
+
+use longhaul_cluster::durable_file::DurableFile;
+use longhaul_dispatch::WorkerStreams;
+use longhaul_routing::claims::{encode_stored_leases, restore_leases};
+
+/// Stores the leases, if the node has told its workers to reconnect.
+pub(crate) fn store(file: &DurableFile, streams: &WorkerStreams) {
+    if streams.is_draining()
+        && let Some(leases) = encode_stored_leases(streams)
+        && let Err(error) = file.replace(&leases)
+    {
+        tracing::warn!(%error, "could not store the leases of workers; their running work may be repeated after the next start");
+    }
+}
+
+/// Restores the leases, and empties the file, because they are outdated after a later crash. Must be called before any replica starts.
+pub(crate) fn restore(file: &DurableFile, streams: &WorkerStreams) {
+    let restored = file.read().map_err(|it| it.to_string()).and_then(|stored| {
+        let Some(stored) = stored.filter(|it| !it.is_empty()) else {
+            return Ok(());
+        };
+        let restored = restore_leases(streams, &stored);
+        file.replace(&[]).map_err(|it| it.to_string()).and(restored)
+    });
+    if let Err(error) = restored {
+        tracing::warn!(
+            error,
+            "could not restore the leases of workers; their running work may be repeated"
+        );
+    }
+}
