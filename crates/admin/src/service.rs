@@ -405,9 +405,9 @@ impl Admin for Service {
     ) -> Result<Response<wire::SealResponse>, Status> {
         note(&request, "seal", |_| "the cluster".to_owned());
         let wait = Duration::from_millis(request.into_inner().wait_ms);
-        let unfinished = self.sealing()?.seal(self.backups.fresh(), wait).await?;
-        tracing::info!(unfinished, "an operator has sealed the cluster");
-        Ok(Response::new(wire::SealResponse { unfinished }))
+        self.sealing()?.seal(self.backups.fresh(), wait).await?;
+        tracing::info!("an operator has sealed the cluster");
+        Ok(Response::new(wire::SealResponse::default()))
     }
 
     async fn unseal(

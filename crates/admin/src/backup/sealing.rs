@@ -50,26 +50,30 @@ fn unavailable(error: impl ToString) -> Status {
 }
 
 impl Sealing<'_> {
-    /// Seals with this number. Returns how many work items workers still had after `wait`.
-    pub(crate) async fn seal(&self, number: u64, wait: Duration) -> Result<u64, Status> {
+    /// Seals with this number. If workers still have items after `wait`, opens the cluster again and fails, because the new site
+    /// would repeat these items.
+    pub(crate) async fn seal(&self, number: u64, wait: Duration) -> Result<(), Status> {
         let backup = self.backup.ok_or_else(|| {
             Status::failed_precondition("sealing transfers the data to a standby through the continuous backup; set backup.url first")
         })?;
         self.withdraw().await?;
         let sealing = async {
             self.set(Seal::Draining).await?;
-            let unfinished = self.await_workers(wait).await;
+            if let Err(obstacle) = self.await_workers(wait).await {
+                self.unseal().await?;
+                return Ok(Err(obstacle));
+            }
             self.set(Seal::Sealed(number)).await?;
             self.await_upload(number).await?;
             seals::write(backup.bucket(), Some(number))
                 .await
                 .map_err(unavailable)?;
-            Ok(unfinished)
+            Ok(Ok(()))
         };
         sealing.await.map_err(|status: Status| {
             let advice = "the cluster dispatches no work until you seal it again, or run `longhaul cluster unseal`";
             Status::new(status.code(), format!("{}; {advice}", status.message()))
-        })
+        })?
     }
 
     pub(crate) async fn unseal(&self) -> Result<(), Status> {
@@ -122,15 +126,24 @@ impl Sealing<'_> {
         }
     }
 
-    /// Waits until workers have no items, at most for `wait`. Returns how many they have.
-    async fn await_workers(&self, wait: Duration) -> u64 {
+    /// Waits until workers have no items, at most for `wait`.
+    async fn await_workers(&self, wait: Duration) -> Result<(), Status> {
         let began = Instant::now();
         loop {
             let work = self.work.of_hub(0).await;
             let running: u64 = work.waiting.iter().map(|it| it.out).sum();
             let is_known = work.partitions.len() >= self.router.partitions().map().count().into();
-            if (running == 0 && is_known) || began.elapsed() >= wait {
-                return running;
+            if running == 0 && is_known {
+                return Ok(());
+            }
+            if began.elapsed() >= wait {
+                let obstacle = match running {
+                    0 => "not all partitions have reported their running work".to_owned(),
+                    _ => format!("work items are still running ({running})"),
+                };
+                return Err(Status::failed_precondition(format!(
+                    "the cluster was not sealed and is open again, because {obstacle}; run the command without --wait to wait for them"
+                )));
             }
             sleep(LOOK_INTERVAL).await;
         }

@@ -53,11 +53,11 @@ pub enum ClusterCommand {
     },
     /// Make the cluster read-only for a planned failover
     ///
-    /// Stops all writes and uploads the remaining log, so that a standby can take over without data loss.
+    /// Waits for running work, stops all writes and uploads the remaining log, so that a standby can take over without data loss.
     Seal {
-        /// How long to wait for running activities; any that do not finish run again at the new site
-        #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = crate::typed::duration)]
-        wait: Duration,
+        /// Give up and reopen the cluster if work is still running after this time [default: no limit]
+        #[arg(long, value_name = "DURATION", value_parser = crate::typed::duration)]
+        wait: Option<Duration>,
 
         /// The cluster
         #[command(flatten)]

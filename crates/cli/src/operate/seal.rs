@@ -7,16 +7,18 @@ use serde_json::json;
 use super::{Failure, Outcome, Session, Target, cluster::open};
 
 pub(super) async fn seal(
-    wait: Duration,
+    wait: Option<Duration>,
     target: &Target,
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let mut connection = open(target).await?;
+    let limit = wait.map(|it| format!(" up to {}", humantime::format_duration(it)));
     session.tell(format_args!(
-        "waiting up to {} for running work to finish before sealing",
-        humantime::format_duration(wait)
+        "waiting{} for running work to finish before sealing; if you interrupt this, run `longhaul cluster unseal`",
+        limit.unwrap_or_default()
     ));
-    let unfinished = connection.seal(wait).await?;
+    // Only a server of release 0.5 seals with unfinished work.
+    let unfinished = connection.seal(wait.unwrap_or(Duration::MAX)).await?;
     let said = || {
         let again = match unfinished {
             0 => String::new(),
