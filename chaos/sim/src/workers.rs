@@ -47,6 +47,8 @@ const SLEEPY_FOR: Duration = Duration::from_secs(5);
 /// How one worker differs from others.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WorkerPlan {
+    /// The `workerid` under which it reconnects; `None` if it sends none.
+    pub(crate) id: Option<String>,
     /// The orchestrations and activities in its filters; `None` if it has none.
     pub(crate) names: Option<Vec<&'static str>>,
     /// Whether it gives back the items of [`Quirk::Rejected`], every time.
@@ -121,6 +123,9 @@ impl Worker {
                     ..
                 })) => {}
                 Ok(Some(item)) => self.take(number, item).into_iter().for_each(&mut start),
+                Err(_) if self.frontend.router.worker_streams().is_draining() => {
+                    return std::future::pending().await;
+                }
                 ended => self.world.broken("streams stay open", format!("{ended:?}")),
             }
             if self.world.violation().is_some() {
@@ -168,6 +173,10 @@ impl Worker {
         });
         let agent = MetadataValue::from_static(agent);
         request.metadata_mut().insert("x-user-agent", agent);
+        if let Some(id) = &self.plan.id {
+            let id = id.parse().expect("a header value");
+            request.metadata_mut().insert("workerid", id);
+        }
         let closed = ConnectionClosed(connection.clone());
         request.extensions_mut().insert(closed);
         let opened = self.frontend.stub().get_work_items(request).await;

@@ -68,7 +68,11 @@ pub fn costs(nodes: u16, slots: Option<u8>, orchestrations: usize, seed: u64) ->
     };
     let counters = Counters::default();
     metrics::with_local_recorder(&counters, || {
-        let mut simulation = formed(nodes, worker.clone(), seed);
+        let partitions = (8 * nodes).next_power_of_two();
+        let mut simulation =
+            without_faults(nodes, partitions, vec![(HostId(1), worker.clone())], seed);
+        simulation.world.heal();
+        simulation.form();
         simulation.until(SECOND, |_| false);
         let (at_rest, rested) = counters.during(&mut simulation, |_| {});
         let mut employed = 1;
@@ -100,7 +104,13 @@ pub fn costs(nodes: u16, slots: Option<u8>, orchestrations: usize, seed: u64) ->
     })
 }
 
-fn formed(nodes: u16, worker: WorkerPlan, seed: u64) -> Simulation {
+/// Returns a simulation without faults and scripts, whose nodes have not started yet.
+pub(super) fn without_faults(
+    nodes: u16,
+    partitions: u16,
+    workers: Vec<(HostId, WorkerPlan)>,
+    seed: u64,
+) -> Simulation {
     let plan = ClusterPlan {
         seed,
         nodes: nodes.into(),
@@ -111,12 +121,13 @@ fn formed(nodes: u16, worker: WorkerPlan, seed: u64) -> Simulation {
         replace_after: Duration::from_secs(600),
         keeps_log: true,
         holds_log: true,
-        workers: Some(vec![(HostId(1), worker)]),
+        workers: Some(workers),
         ..ClusterPlan::of(0).0
     };
     let usual = longhaul_partition::Config::default();
     let work = Plan {
-        partitions: (8 * nodes).next_power_of_two(),
+        partitions,
+        trouble: 0,
         segment_bytes: 1 << 20,
         cache_bytes: 1 << 20,
         checkpoint_interval: usual.checkpoint_interval,
@@ -141,11 +152,15 @@ fn formed(nodes: u16, worker: WorkerPlan, seed: u64) -> Simulation {
         false,
         SimClock::following(time.clone(), 0),
     );
-    world.heal();
-    let mut simulation = Simulation::new(world, plan, time);
-    simulation.until(TIMEOUT, |it| it.check_placement().is_ok());
-    assert_eq!(simulation.check_placement(), Ok(()));
-    simulation
+    Simulation::new(world, plan, time)
+}
+
+impl Simulation {
+    /// Waits until all replicas and leaders are where they belong.
+    pub(super) fn form(&mut self) {
+        self.until(TIMEOUT, |it| it.check_placement().is_ok());
+        assert_eq!(self.check_placement(), Ok(()));
+    }
 }
 
 /// Runs all orchestrations through the last node. Their ids differ from those of other rounds.

@@ -15,13 +15,14 @@ use crate::history::{self, Entry, Operation, What};
 use crate::orchestrations;
 use crate::replay::TASK_TAG;
 use crate::trace_event::TraceEvent;
+use crate::world::World;
 
 /// One delivery of a work item.
 pub(crate) struct Delivery {
     pub(super) number: u64,
-    /// Whether it is a turn or a batch from a deposed leader that did not know yet that another replica led. No
-    /// completion of it may be accepted.
-    pub(super) is_stale: bool,
+    /// Its events, if it is a turn or a batch from a deposed leader that did not know yet that another replica led. No completion
+    /// of it may be accepted, unless the next leader takes the batch over. Only then do the events enter the trace.
+    pub(super) unrecorded: Mutex<Option<Vec<TraceEvent>>>,
     /// Whether it is for a stream of another node.
     pub(super) travels: bool,
     pub(super) token: String,
@@ -29,6 +30,20 @@ pub(crate) struct Delivery {
     pub(super) item: Item,
     /// How often a completion of it has found a lease.
     pub(super) commits: AtomicU32,
+}
+
+impl Delivery {
+    pub(super) fn is_stale(&self) -> bool {
+        self.unrecorded.lock().is_some()
+    }
+
+    /// Records an event about it, or keeps the event while it is stale.
+    pub(super) fn note(&self, world: &World, moment: TraceEvent) {
+        match &mut *self.unrecorded.lock() {
+            Some(unrecorded) => unrecorded.push(moment),
+            None => world.note(moment),
+        }
+    }
 }
 
 /// A work item.
@@ -240,6 +255,15 @@ impl Deliveries {
         records.by_number.insert(delivery.number, delivery.clone());
         let of_instance = records.by_instance.entry(delivery.item.instance.clone());
         of_instance.or_default().push(delivery.clone());
+    }
+
+    /// Returns how often activities were handed out.
+    pub(crate) fn activities(&self) -> usize {
+        let records = self.0.lock();
+        let deliveries = records.by_number.values();
+        deliveries
+            .filter(|it| it.item.kind() == WorkKind::Activity)
+            .count()
     }
 
     /// Returns whether any work of an instance was handed out.

@@ -105,9 +105,7 @@ impl Handler {
 
     /// Records an event about the delivery, unless that is stale.
     pub(super) fn note(&self, moment: TraceEvent) {
-        if !self.delivery.is_stale {
-            self.world.note(moment);
-        }
+        self.delivery.note(&self.world, moment);
     }
 
     /// Sends a completion that consists of these calls.

@@ -16,6 +16,7 @@ use longhaul_partition::{
 };
 use longhaul_proto::sidecar::{OrchestrationTraceContext, TaskFailureDetails, WorkItem};
 use longhaul_routing::claims::Encoder;
+use parking_lot::Mutex;
 use prost::Message;
 
 use super::deliveries::{Delivery, Item};
@@ -77,18 +78,16 @@ impl Recorder {
             self.world
                 .note(TraceEvent::WorkerMishap(WorkerMishap::HandedOutLate));
         }
-        if !is_stale {
-            self.world.note(item.handed_out(number, late));
-        }
         let delivery = Arc::new(Delivery {
             number,
-            is_stale,
+            unrecorded: Mutex::new(is_stale.then(Vec::new)),
             travels,
             token,
             lease: lease.ok_or("a work item has an invalid token")?,
             item,
             commits: AtomicU32::new(0),
         });
+        delivery.note(&self.world, delivery.item.handed_out(number, late));
         self.world.deliveries().add(&delivery);
         Ok(delivery)
     }
@@ -122,7 +121,12 @@ impl Recorder {
             return completed;
         }
         let leased = deliveries.latest(&completed.item.instance, |it| it.lease == lease);
-        let leased = leased.expect("every lease is recorded");
+        // The result of a superseded delivery has no lease, only the fingerprint of its activity.
+        let superseded = || {
+            let is_same = |it: &Delivery| it.lease.nonce == lease.nonce;
+            deliveries.latest(&completed.item.instance, is_same)
+        };
+        let leased = leased.or_else(superseded).expect("every lease is recorded");
         if !completed.item.is_completed_like(&leased.item) {
             let (leased, completed) = (leased.number, completed.number);
             let text = format!("delivery {leased} gets the completion of delivery {completed}");
@@ -147,7 +151,7 @@ impl Recorder {
     /// Records that a completion was accepted.
     fn note_taken(&self, delivery: &Delivery) {
         let taken = delivery.item.taken(delivery.number);
-        if delivery.is_stale {
+        if delivery.is_stale() {
             let promise = "deposed leaders commit nothing";
             self.world.broken(promise, taken.to_string());
         } else {
@@ -239,6 +243,12 @@ impl CommitInterceptor for Recorder {
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         let delivery = self.by_token(token).expect("every lease is recorded");
         delivery.commits.fetch_add(1, Ordering::Relaxed);
+        if delivery.is_stale() && self.leads(&delivery.item.instance) {
+            let unrecorded = delivery.unrecorded.lock().take();
+            for moment in unrecorded.into_iter().flatten() {
+                self.world.note(moment);
+            }
+        }
         let has_run = response.failure.is_none() && !mismatches::is_in_batch(&response);
         async move {
             if !has_run || self.world.sabotage() != Sabotage::LostBatch {

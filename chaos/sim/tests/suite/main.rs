@@ -13,6 +13,7 @@ mod common;
 mod costs;
 mod long;
 mod node;
+mod restarts;
 mod sabotage;
 mod schedules;
 mod tenants;
