@@ -72,7 +72,8 @@ impl Registry {
             ..
         } = pushed;
         if !self.streams.contains_key(&stream) {
-            return self.undeliverable(from, stream, &items);
+            // All items are of one kind.
+            return self.undeliverable(from, stream, &items).pop();
         }
         let mut nodes = self.nodes.values();
         let is_claiming = nodes.any(|it| {
