@@ -4,6 +4,7 @@
 //! calls as the server allows (often 200). The next call on a lost connection opens it again.
 
 use std::{
+    fmt,
     future::Future,
     io,
     num::NonZeroUsize,
@@ -37,10 +38,22 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// Histories and payloads may be far larger than gRPC's default of 4 MiB.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-#[derive(Debug, Clone)]
+/// Returns a further channel to the same server, which connects at its first call.
+type Opener = Arc<dyn Fn() -> Channel + Send + Sync>;
+
+#[derive(Clone)]
 pub(crate) struct ChannelPool {
     stubs: Arc<[(Stub, BackendStub)]>,
     next: Arc<AtomicUsize>,
+    opener: Opener,
+}
+
+impl fmt::Debug for ChannelPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ChannelPool")
+            .field("connections", &self.stubs.len())
+            .finish_non_exhaustive()
+    }
 }
 
 impl ChannelPool {
@@ -48,14 +61,26 @@ impl ChannelPool {
         endpoint: &Endpoint,
         connections: NonZeroUsize,
     ) -> Result<Self, ConnectError> {
+        let settings = settings_of(endpoint)?;
         let mut channels = Vec::with_capacity(connections.get());
         for _ in 0..connections.get() {
-            channels.push(open(endpoint).await?);
+            let opened = settings.connect().await;
+            channels
+                .push(opened.map_err(|fault| ConnectError::unreachable(endpoint.url(), &fault))?);
         }
-        Ok(Self::of(channels))
+        Ok(Self::of(
+            channels,
+            Arc::new(move || settings.connect_lazy()),
+        ))
     }
 
-    fn of(channels: Vec<Channel>) -> Self {
+    /// Returns a pool of as many other connections to the same server.
+    pub(crate) fn sibling(&self) -> Self {
+        let channels = self.stubs.iter().map(|_| (self.opener)());
+        Self::of(channels.collect(), self.opener.clone())
+    }
+
+    fn of(channels: Vec<Channel>, opener: Opener) -> Self {
         let stubs = channels.into_iter().map(|channel| {
             (
                 Stub::new(channel.clone())
@@ -69,6 +94,7 @@ impl ChannelPool {
         Self {
             stubs: stubs.collect(),
             next: Arc::default(),
+            opener,
         }
     }
 
@@ -84,9 +110,11 @@ impl ChannelPool {
             let opening = connect();
             async move { opening.await.map(TokioIo::new) }
         });
-        let channel = settings(URL)?.connect_with_connector(opening).await;
+        let settings = settings(URL)?;
+        let channel = settings.connect_with_connector(opening.clone()).await;
         let channel = channel.map_err(|fault| ConnectError::unreachable(URL, &fault))?;
-        Ok(Self::of(vec![channel]))
+        let opener = move || settings.connect_with_connector_lazy(opening.clone());
+        Ok(Self::of(vec![channel], Arc::new(opener)))
     }
 
     /// Returns the next connection for `TaskHubSidecarService`.
@@ -105,15 +133,14 @@ impl ChannelPool {
     }
 }
 
-async fn open(endpoint: &Endpoint) -> Result<Channel, ConnectError> {
+fn settings_of(endpoint: &Endpoint) -> Result<tonic::transport::Endpoint, ConnectError> {
     let url = endpoint.url();
     let mut settings = settings(url)?;
     if let Some(tls) = endpoint.tls() {
         let with_tls = settings.tls_config(tls);
         settings = with_tls.map_err(|fault| ConnectError::unreachable(url, &fault))?;
     }
-    let opened = settings.connect().await;
-    opened.map_err(|fault| ConnectError::unreachable(url, &fault))
+    Ok(settings)
 }
 
 fn settings(url: &str) -> Result<tonic::transport::Endpoint, ConnectError> {

@@ -135,7 +135,11 @@ impl Endpoint {
         }
     }
 
-    /// Returns the endpoint with a worker id, which identifies the caller as that worker.
+    /// Returns the endpoint with a worker id, which identifies the caller as that worker. Without it, each worker generates its
+    /// own.
+    ///
+    /// The server keeps running activities for a worker that reconnects with its id. So the id must be unique: a restarted
+    /// process needs a new one.
     #[must_use]
     pub fn with_worker_id(self, worker_id: impl Into<String>) -> Self {
         Self {

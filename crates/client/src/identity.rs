@@ -1,12 +1,17 @@
 //! The headers of every call: task hub, user agent and worker id.
 
-use std::env;
+use std::hash::{BuildHasher, RandomState};
+use std::time::SystemTime;
+use std::{env, fs, process};
 
 use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue, MetadataMap};
 
 use crate::endpoint::{Endpoint, InvalidEndpoint};
 
 const TEXT_CHARS_MAX: usize = 1_000;
+const WORKER_ID: &str = "workerid";
+/// Keeps the end of a generated worker id, which makes it unique, within what servers store of it.
+const HOST_CHARS_MAX: usize = 63;
 
 /// Headers prepared once and copied into every request.
 #[derive(Debug, Clone)]
@@ -29,9 +34,17 @@ impl Identity {
             headers.insert("authorization", value);
         }
         if let Some(worker_id) = endpoint.worker_id() {
-            headers.insert("workerid", header("worker id", worker_id)?);
+            headers.insert(WORKER_ID, header("worker id", worker_id)?);
         }
         Ok(Self(headers))
+    }
+
+    /// Generates a worker id, unless there is one.
+    pub(crate) fn ensure_worker_id(&mut self) {
+        if !self.0.contains_key(WORKER_ID) {
+            let id = new_worker_id().parse().expect("it is printable ASCII");
+            self.0.insert(WORKER_ID, id);
+        }
     }
 
     /// Adds a binary header with the beginning of a text. Servers and proxies reject calls with long headers.
@@ -44,6 +57,21 @@ impl Identity {
     pub(crate) fn request<M>(&self, message: M) -> tonic::Request<M> {
         tonic::Request::from_parts(self.0.clone(), tonic::Extensions::default(), message)
     }
+}
+
+/// Returns `host,process,random`, as the official SDKs do. A restarted container often has the same host and process.
+fn new_worker_id() -> String {
+    let host = env::var("HOSTNAME")
+        .or_else(|_| env::var("COMPUTERNAME"))
+        .ok();
+    let host = host.or_else(|| fs::read_to_string("/etc/hostname").ok());
+    let host = host.as_deref().unwrap_or("unknown").chars();
+    let host: String = host
+        .filter(char::is_ascii_graphic)
+        .take(HOST_CHARS_MAX)
+        .collect();
+    let random = RandomState::new().hash_one(SystemTime::now());
+    format!("{host},{},{random:016x}", process::id())
 }
 
 fn header(field: &'static str, text: &str) -> Result<AsciiMetadataValue, InvalidEndpoint> {

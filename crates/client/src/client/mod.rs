@@ -96,6 +96,19 @@ impl Client {
         BackendClient::over(self.pool.clone(), self.identity.clone())
     }
 
+    /// Returns the client with a new, unique worker id, unless it has one.
+    #[must_use]
+    pub fn with_default_worker_id(mut self) -> Self {
+        self.identity.ensure_worker_id();
+        self
+    }
+
+    /// Returns the client with connections that it shares with no other one.
+    pub(crate) fn with_own_connections(mut self) -> Self {
+        self.pool = self.pool.sibling();
+        self
+    }
+
     /// Returns a client that tells the server this reason when it abandons a work item.
     pub(crate) fn with_abandon_reason(&self, reason: Option<&str>) -> Self {
         let mut client = self.clone();

@@ -11,7 +11,7 @@ use super::Client;
 use crate::call_error::CallError;
 
 impl Client {
-    /// Opens a stream of work items. When the stream ends, the server delivers its uncompleted work items again.
+    /// Opens a stream of work items. The server delivers its uncompleted work items again if the worker is lost.
     ///
     /// # Errors
     /// `NOT_FOUND` for an unknown task hub.

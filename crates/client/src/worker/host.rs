@@ -26,6 +26,16 @@ pub trait Host: Send + Sync + 'static {
         request: ActivityRequest,
     ) -> impl Future<Output = Option<ActivityOutcome>> + Send;
 
+    /// Runs an activity like [`Host::run_activity`], for a host that also needs the completion token, which identifies the
+    /// delivery in heartbeats.
+    fn run_activity_with_token(
+        &self,
+        request: ActivityRequest,
+        _completion_token: &str,
+    ) -> impl Future<Output = Option<ActivityOutcome>> + Send {
+        self.run_activity(request)
+    }
+
     /// Runs a batch of operations.
     fn run_batch(
         &self,

@@ -8,6 +8,8 @@
 //! GetWorkItems ──► slots (bounded) ──► one job per work item ──► Complete…Task, retried; on failure Abandon…
 //!      ▲ reopened with backoff when it ends
 //! ```
+//!
+//! Jobs outlive their stream. The worker has the same id on each stream, so the server leaves its activities with it.
 
 pub mod actions;
 pub(crate) mod activity;
@@ -80,21 +82,24 @@ pub enum History {
 pub struct Worker(stream::Running);
 
 impl Worker {
-    /// Starts a worker that runs the orchestrators, activities and entities in `registry` over the client's
-    /// connections.
+    /// Starts a worker that runs the orchestrators, activities and entities in `registry`.
     pub fn start(client: Client, registry: Registry, slots: Slots, history: History) -> Self {
         Self::start_host(client, registry, slots, history)
     }
 
     /// Starts a worker that passes its work items to `host`.
+    ///
+    /// It opens as many connections of its own as the client has. Closing them tells the server that it has stopped, so that
+    /// work items that it never received go to other workers.
     pub fn start_host(client: Client, host: impl Host, slots: Slots, history: History) -> Self {
         let stop = CancellationToken::new();
         let totals = Arc::<totals::Counters>::default();
         let request = stream::request_for(&host, slots, history);
         let server = responder::Responder {
-            client,
+            client: client.with_default_worker_id().with_own_connections(),
             host,
             history,
+            stop: stop.clone(),
             totals: Arc::clone(&totals),
         };
         let reader = tokio::spawn(stream::serve(
@@ -115,7 +120,8 @@ impl Worker {
         self.0.totals()
     }
 
-    /// Stops receiving work items, waits for the jobs under way and returns the final counts.
+    /// Stops receiving work items, stays connected until the jobs under way have sent their results, and returns the final
+    /// counts.
     pub async fn stop(self) -> Totals {
         self.0.stop().await
     }

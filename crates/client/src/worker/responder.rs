@@ -1,16 +1,22 @@
 //! Runs one work item of a worker and completes it.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::{
+    convert::Infallible,
+    sync::{Arc, atomic::AtomicU64},
+};
 
+use futures::FutureExt;
 use longhaul_contract::sidecar::{
     ActivityRequest, ActivityResponse, EntityRequest, GetWorkItemsRequest, OrchestratorRequest,
     WorkItem, work_item::Request,
 };
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::{
-    History, Host,
-    retry::retried,
-    stream::Service,
+    History, Host, backoff,
+    retry::{retried, retried_patiently},
+    stream::{self, Service},
     totals::{Counters, add, add_one},
 };
 use crate::{
@@ -24,6 +30,7 @@ pub(super) struct Responder<H> {
     pub(super) client: Client,
     pub(super) host: H,
     pub(super) history: History,
+    pub(super) stop: CancellationToken,
     pub(super) totals: Arc<Counters>,
 }
 
@@ -44,6 +51,31 @@ impl<H: Host> Service for Responder<H> {
 
     fn totals(&self) -> &Counters {
         &self.totals
+    }
+
+    /// Replaces the stream with one that accepts no work, and keeps that open. The server thus sends nothing more, but knows
+    /// that the worker is alive, also after its own restart.
+    async fn wind_down(
+        &self,
+        mut working: Option<WorkItemStream>,
+        request: &GetWorkItemsRequest,
+    ) -> Infallible {
+        let request = stream::request_for_nothing(request);
+        let mut pauses = backoff::pauses();
+        loop {
+            if let Ok(mut idle) = self.open(request.clone()).await {
+                // In this order, because Longhaul ends the leases of a closed stream when its worker opens another one on the
+                // same connection.
+                if let Some(working) = working.take() {
+                    self.close(working).await;
+                }
+                while let Ok(Some(item)) = stream::next(&mut idle).await {
+                    pauses = backoff::pauses();
+                    self.decline(item).await;
+                }
+            }
+            tokio::time::sleep(pauses.next().unwrap_or(backoff::LONGEST)).await;
+        }
     }
 
     async fn respond(&self, item: WorkItem) {
@@ -90,6 +122,37 @@ impl<H: Host> Service for Responder<H> {
 }
 
 impl<H: Host> Responder<H> {
+    /// Closes a stream, and gives back the work items that have arrived on it.
+    async fn close(&self, mut stream: WorkItemStream) {
+        let mut arrived = Vec::new();
+        while let Some(Ok(Some(item))) =
+            tokio::task::coop::unconstrained(stream.next()).now_or_never()
+        {
+            arrived.push(item);
+        }
+        drop(stream);
+        for item in arrived {
+            self.decline(item).await;
+        }
+    }
+
+    /// Gives back a work item without running it.
+    async fn decline(&self, item: WorkItem) {
+        let client = self
+            .client
+            .with_abandon_reason(Some("the worker is stopping"));
+        let token = item.completion_token;
+        // If this call fails, the server takes the work item back when the connection closes.
+        let _ = match item.request {
+            Some(Request::OrchestratorRequest(_)) => client.abandon_orchestration(token).await,
+            Some(Request::ActivityRequest(_)) => client.abandon_activity(token).await,
+            Some(Request::EntityRequest(_) | Request::EntityRequestV2(_)) => {
+                client.abandon_entity(token).await
+            }
+            Some(Request::HealthPing(_)) | None => Ok(()),
+        };
+    }
+
     async fn settle(
         &self,
         completed: Result<(), NotCompleted>,
@@ -102,7 +165,7 @@ impl<H: Host> Responder<H> {
         }
         add_one(&self.totals.unanswered);
         let reason = self.host.reason_for_giving_back(instance);
-        // If this call fails too, the server takes the work item back when the stream ends.
+        // If this call fails too, the server takes the work item back when the lease ends.
         let _ = abandon(self.client.with_abandon_reason(reason.as_deref())).await;
     }
 
@@ -141,11 +204,16 @@ impl<H: Host> Responder<H> {
             completion_token,
             ..ActivityResponse::default()
         };
-        match self.host.run_activity(request).await.ok_or(NotCompleted)? {
+        let began = Instant::now();
+        let running = self
+            .host
+            .run_activity_with_token(request, &response.completion_token);
+        match running.await.ok_or(NotCompleted)? {
             Ok(result) => response.result = result,
             Err(failure) => response.failure_details = Some(failure),
         }
-        Ok(retried(|| self.client.complete_activity(response.clone())).await?)
+        let complete = || self.client.complete_activity(response.clone());
+        Ok(retried_patiently(began, &self.stop, complete).await?)
     }
 
     async fn complete_entity(
@@ -153,9 +221,11 @@ impl<H: Host> Responder<H> {
         request: EntityRequest,
         completion_token: String,
     ) -> Result<(), NotCompleted> {
+        let began = Instant::now();
         let mut batch = self.host.run_batch(request).await.ok_or(NotCompleted)?;
         batch.completion_token = completion_token;
-        retried(|| self.client.complete_entity(batch.clone())).await?;
+        let complete = || self.client.complete_entity(batch.clone());
+        retried_patiently(began, &self.stop, complete).await?;
         add(&self.totals.operations, batch.results.len() as u64);
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Keeps a work-item stream open and runs one job per work item, at most as many at a time as there are slots.
 
-use std::{mem, sync::Arc, time::Duration};
+use std::{convert::Infallible, future::pending, mem, sync::Arc, time::Duration};
 
 use backon::ExponentialBackoff;
 use longhaul_contract::sidecar::{
@@ -29,6 +29,19 @@ pub(crate) trait Service: Send + Sync + 'static {
 
     /// Completes one work item or gives it back. A server that ignores the filters may send work items of any name.
     fn respond(&self, item: WorkItem) -> impl Future<Output = ()> + Send;
+
+    /// Runs from the stop until the jobs are done, with the stream that was open then. By default, it holds the stream without
+    /// reading it, so that the leases of the jobs last.
+    fn wind_down(
+        &self,
+        stream: Option<WorkItemStream>,
+        _request: &GetWorkItemsRequest,
+    ) -> impl Future<Output = Infallible> + Send {
+        async move {
+            let _held = stream;
+            pending().await
+        }
+    }
 
     /// Returns the counters, in which [`serve`] counts the streams.
     fn totals(&self) -> &Counters;
@@ -69,19 +82,31 @@ pub(crate) fn request_for(host: &impl Host, slots: Slots, history: History) -> G
             vec![WorkerCapability::HistoryStreaming.into()]
         }
     };
-    let mut filters = host.filters();
-    if filters == WorkItemFilters::default() {
-        // The server takes empty filters as a request for every work item. No entity has an empty name.
-        filters.entities.push(EntityFilter::default());
-    }
+    let filters = Some(host.filters()).filter(|it| *it != WorkItemFilters::default());
     let limit = |slots: u32| i32::try_from(slots).unwrap_or(i32::MAX);
     GetWorkItemsRequest {
         max_concurrent_orchestration_work_items: limit(slots.orchestrations.get()),
         max_concurrent_activity_work_items: limit(slots.activities.get()),
         max_concurrent_entity_work_items: limit(slots.entities.get()),
         capabilities,
-        work_item_filters: Some(filters),
+        work_item_filters: Some(filters.unwrap_or_else(no_work)),
         ..GetWorkItemsRequest::default()
+    }
+}
+
+/// Returns the same request for a stream that gets no work items.
+pub(super) fn request_for_nothing(request: &GetWorkItemsRequest) -> GetWorkItemsRequest {
+    GetWorkItemsRequest {
+        work_item_filters: Some(no_work()),
+        ..request.clone()
+    }
+}
+
+/// The server takes empty filters as a request for every work item. No entity has an empty name.
+fn no_work() -> WorkItemFilters {
+    WorkItemFilters {
+        entities: vec![EntityFilter::default()],
+        ..WorkItemFilters::default()
     }
 }
 
@@ -94,6 +119,7 @@ pub(crate) async fn serve<S: Service>(
 ) {
     let mut jobs = Jobs::new(service, request, slots);
     let mut pauses = backoff::pauses();
+    let mut open = None;
     while !stop.is_cancelled() {
         // Open the stream again, no matter why it ended. The pause grows until a stream has delivered an item.
         match jobs.serve_stream(&mut pauses, &stop).await {
@@ -106,12 +132,12 @@ pub(crate) async fn serve<S: Service>(
                 tracing::warn!(%failure, "the server rejected this worker; retrying");
             }
             Err(failure) => tracing::debug!(%failure, "work-item stream ended; opening it again"),
-            Ok(()) => {}
+            Ok(stream) => open = stream,
         }
         let pause = pauses.next().unwrap_or(backoff::LONGEST);
         stop.run_until_cancelled(tokio::time::sleep(pause)).await;
     }
-    jobs.finish().await;
+    jobs.finish(open).await;
 }
 
 struct Jobs<S> {
@@ -142,15 +168,18 @@ impl<S: Service> Jobs<S> {
         }
     }
 
+    /// Serves one stream. Returns it if it is still open at the stop.
     async fn serve_stream(
         &mut self,
         pauses: &mut ExponentialBackoff,
         stop: &CancellationToken,
-    ) -> Result<(), CallError> {
+    ) -> Result<Option<WorkItemStream>, CallError> {
         let opened = stop
             .run_until_cancelled(self.service.open(self.request.clone()))
             .await;
-        let Some(opened) = opened else { return Ok(()) };
+        let Some(opened) = opened else {
+            return Ok(None);
+        };
         match (
             &opened,
             mem::replace(&mut self.is_disconnected, opened.is_err()),
@@ -164,16 +193,13 @@ impl<S: Service> Jobs<S> {
         let mut stream = opened?;
         add_one(&self.service.totals().streams);
         while let Some(item) = stop.run_until_cancelled(next(&mut stream)).await {
-            let Some(item) = item? else { return Ok(()) };
+            let Some(item) = item? else { return Ok(None) };
             *pauses = backoff::pauses();
             if !matches!(item.request, Some(Request::HealthPing(_))) {
                 self.begin(item).await;
             }
         }
-        // Keep the stream open until the jobs are done: when it ends, the server revokes the leases of its work items
-        // and ignores their completions.
-        self.finish().await;
-        Ok(())
+        Ok(Some(stream))
     }
 
     async fn begin(&self, item: WorkItem) {
@@ -188,14 +214,18 @@ impl<S: Service> Jobs<S> {
         });
     }
 
-    async fn finish(&self) {
+    async fn finish(&self, stream: Option<WorkItemStream>) {
         self.running.close();
-        self.running.wait().await;
+        tokio::select! {
+            biased;
+            () = self.running.wait() => {}
+            never = self.service.wind_down(stream, &self.request) => match never {},
+        }
     }
 }
 
 /// Waits for the next item. Returns `None` if the stream has ended or was silent for [`SILENCE_MAX`].
-async fn next(stream: &mut WorkItemStream) -> Result<Option<WorkItem>, CallError> {
+pub(super) async fn next(stream: &mut WorkItemStream) -> Result<Option<WorkItem>, CallError> {
     timeout(SILENCE_MAX, stream.next())
         .await
         .unwrap_or(Ok(None))

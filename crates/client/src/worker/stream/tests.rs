@@ -10,10 +10,11 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use longhaul_contract::sidecar::{
-    AbandonOrchestrationTaskRequest, AbandonOrchestrationTaskResponse, CompleteTaskResponse,
-    EntityBatchResult, EntityFilter, EntityOperationSignaledEvent, EntityRequest, EventRaisedEvent,
-    ExecutionStartedEvent, HealthPing, HistoryChunk, HistoryEvent, OrchestratorRequest,
-    OrchestratorResponse, StreamInstanceHistoryRequest, history_event::EventType,
+    AbandonOrchestrationTaskRequest, AbandonOrchestrationTaskResponse, ActivityRequest,
+    ActivityResponse, CompleteTaskResponse, EntityBatchResult, EntityFilter,
+    EntityOperationSignaledEvent, EntityRequest, EventRaisedEvent, ExecutionStartedEvent,
+    HealthPing, HistoryChunk, HistoryEvent, OrchestratorRequest, OrchestratorResponse,
+    StreamInstanceHistoryRequest, history_event::EventType,
 };
 use tokio::sync::mpsc;
 use tonic::{Request as Call, Response, Status, body::Body, codegen::http, server::Grpc};
@@ -35,6 +36,7 @@ enum Called {
     GetWorkItems(GetWorkItemsRequest),
     History(StreamInstanceHistoryRequest),
     Turn(OrchestratorResponse),
+    Activity(ActivityResponse),
     Batch(EntityBatchResult),
     AbandonedTurn(AbandonOrchestrationTaskRequest),
 }
@@ -46,7 +48,11 @@ struct ScriptedServer {
     /// The events that `StreamInstanceHistory` returns.
     history: Arc<[HistoryEvent]>,
     calls: mpsc::Sender<Called>,
+    streams: Streams,
 }
+
+/// The worker id of each stream, with a channel for further items, which closes when the worker closes the stream.
+type Streams = Arc<Mutex<Vec<(String, mpsc::Sender<Result<WorkItem, Status>>)>>>;
 
 impl ScriptedServer {
     /// Starts the server and connects a client.
@@ -54,11 +60,20 @@ impl ScriptedServer {
         scripts: impl IntoIterator<Item = Script>,
         history: Vec<HistoryEvent>,
     ) -> (Client, mpsc::Receiver<Called>, JoinHandle<()>) {
+        Self::start_with(scripts, history, Streams::default()).await
+    }
+
+    async fn start_with(
+        scripts: impl IntoIterator<Item = Script>,
+        history: Vec<HistoryEvent>,
+        streams: Streams,
+    ) -> (Client, mpsc::Receiver<Called>, JoinHandle<()>) {
         let (calls, called) = mpsc::channel(64);
         let server = Self {
             scripts: Arc::new(Mutex::new(scripts.into_iter().collect())),
             history: history.into(),
             calls,
+            streams,
         };
         let (client, serving) = testing::serve(server).await;
         (client, called, serving)
@@ -71,16 +86,28 @@ impl ScriptedServer {
 
     async fn work_items(
         self,
-        request: GetWorkItemsRequest,
+        call: Call<GetWorkItemsRequest>,
     ) -> Result<Response<stream::BoxStream<'static, Result<WorkItem, Status>>>, Status> {
-        self.tell(Called::GetWorkItems(request)).await?;
+        let id = call
+            .metadata()
+            .get("workerid")
+            .expect("each worker has an id");
+        let id = id.to_str().expect("text").to_owned();
+        let (sender, mut later) = mpsc::channel(1);
+        self.streams
+            .lock()
+            .expect("not poisoned")
+            .push((id, sender));
+        self.tell(Called::GetWorkItems(call.into_inner())).await?;
         let script = self.scripts.lock().expect("not poisoned").pop_front();
         let script = script.unwrap_or_default();
         let is_ended = script.iter().any(Result::is_err);
         let items = stream::iter([Ok(ping())]).chain(stream::iter(script));
         Ok(Response::new(match is_ended {
             true => items.boxed(),
-            false => items.chain(stream::pending()).boxed(),
+            false => items
+                .chain(stream::poll_fn(move |cx| later.poll_recv(cx)))
+                .boxed(),
         }))
     }
 
@@ -136,7 +163,7 @@ impl tower::Service<http::Request<Body>> for ScriptedServer {
             Ok(match method {
                 "GetWorkItems" => {
                     let open = tower::service_fn(|call: Call<GetWorkItemsRequest>| {
-                        server.clone().work_items(call.into_inner())
+                        server.clone().work_items(call)
                     });
                     Grpc::new(ProstCodec::default())
                         .server_streaming(open, call)
@@ -153,6 +180,11 @@ impl tower::Service<http::Request<Body>> for ScriptedServer {
                 "CompleteOrchestratorTask" => {
                     server
                         .unary::<_, CompleteTaskResponse>(call, Called::Turn)
+                        .await
+                }
+                "CompleteActivityTask" => {
+                    server
+                        .unary::<_, CompleteTaskResponse>(call, Called::Activity)
                         .await
                 }
                 "CompleteEntityTask" => {
@@ -374,5 +406,70 @@ async fn a_turn_without_history_is_given_back_if_there_are_two_orchestrators() {
     assert_eq!(called.recv().await, Some(Called::AbandonedTurn(abandoned)));
     let totals = worker.stop().await;
     assert_eq!((totals.turns, totals.unanswered), (0, 1));
+    serving.abort();
+}
+
+#[tokio::test]
+async fn an_activity_outlives_lost_streams_and_a_stop_that_takes_no_new_work() {
+    let activity = Request::ActivityRequest(ActivityRequest {
+        name: "long".to_owned(),
+        ..Default::default()
+    });
+    let lost = || Err(Status::unavailable("restarting"));
+    let streams = Streams::default();
+    let scripts = [vec![Ok(work_item("long", activity))]];
+    let (client, mut called, serving) =
+        ScriptedServer::start_with(scripts, Vec::new(), streams.clone()).await;
+    let stream = |nth: usize| streams.lock().expect("not poisoned")[nth].clone();
+    let (began, may_end) = (CancellationToken::new(), CancellationToken::new());
+    let signals = (began.clone(), may_end.clone());
+    let registry = Registry::default().orchestrator("greet", greet);
+    let registry = registry.activity("long", move |_| {
+        let (began, may_end) = signals.clone();
+        async move {
+            began.cancel();
+            may_end.cancelled().await;
+            Ok(None)
+        }
+    });
+    let slots = Slots::of_each(NonZeroU32::MIN);
+    let worker = Worker::start(client.clone(), registry, slots, History::Streamed);
+    let Some(Called::GetWorkItems(request)) = called.recv().await else {
+        panic!("a worker opens a stream first");
+    };
+    began.cancelled().await;
+    stream(0).1.send(lost()).await.expect("it is open");
+    assert_eq!(
+        called.recv().await,
+        Some(Called::GetWorkItems(request.clone()))
+    );
+
+    let stopping = tokio::spawn(worker.stop());
+    let idle = Some(Called::GetWorkItems(request_for_nothing(&request)));
+    assert_eq!(called.recv().await, idle);
+    stream(1).1.closed().await;
+    stream(2)
+        .1
+        .send(Ok(first_turn("late")))
+        .await
+        .expect("it is open");
+    let completion_token = "late".to_owned();
+    let abandoned = AbandonOrchestrationTaskRequest { completion_token };
+    assert_eq!(called.recv().await, Some(Called::AbandonedTurn(abandoned)));
+    stream(2).1.send(lost()).await.expect("it is open");
+    assert_eq!(called.recv().await, idle);
+
+    assert!(!stopping.is_finished());
+    may_end.cancel();
+    let completed = called.recv().await;
+    assert!(matches!(completed, Some(Called::Activity(it)) if it.completion_token == "long"));
+    let totals = stopping.await.expect("no panic");
+    assert_eq!((totals.activities, totals.turns), (1, 0));
+    stream(3).1.closed().await;
+
+    let _other = Worker::start(client, Registry::default(), slots, History::Streamed);
+    called.recv().await.expect("it opens a stream");
+    let is_same_worker = [1, 2, 3, 4].map(|nth| stream(nth).0 == stream(0).0);
+    assert_eq!(is_same_worker, [true, true, true, false]);
     serving.abort();
 }
