@@ -136,11 +136,8 @@ impl EntityCtx {
         orchestration: impl Orchestration<I, O>,
         input: impl Argument<I>,
     ) {
-        let call = Invocation {
-            name: self.aliases.of_orchestration(&orchestration),
-            version: None,
-            input: encode_or_panic(&input),
-        };
+        let name = self.aliases.of_orchestration(&orchestration);
+        let call = Invocation::new(name, None, encode_or_panic(&input));
         let instance = instance.to_owned();
         self.effects.push(EntityEffect::Start { instance, call });
     }

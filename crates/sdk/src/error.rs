@@ -12,6 +12,9 @@ use crate::function::{last_segment, name_of_type, path_of_type};
 /// A result whose error is an [`Error`] by default.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// Kind of the failure of a canceled step.
+const CANCELED: &str = "Longhaul.Canceled";
+
 /// An error in the form in which histories store it and other languages see it.
 #[derive(Debug, Clone, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -75,6 +78,12 @@ impl Failure {
         })
     }
 
+    /// Returns whether this failure or one of its causes is a cancellation: of a call, of a wait, or of an activity whose
+    /// [heartbeat](crate::Task::heartbeat) was rejected. No retry policy repeats such a failure.
+    pub fn is_canceled(&self) -> bool {
+        self.chain().any(|it| it.kind == CANCELED)
+    }
+
     /// Returns the first value of [`Error::with_data`] in this failure or its causes that is a `T`.
     pub fn data<T: DeserializeOwned>(&self) -> Option<T> {
         self.chain()
@@ -88,6 +97,13 @@ impl Failure {
 
     fn chain(&self) -> impl Iterator<Item = &Self> {
         iter::successors(Some(self), |it| it.cause.as_deref())
+    }
+
+    pub(crate) fn canceled(message: impl Into<String>) -> Self {
+        Self {
+            non_retriable: true,
+            ..Self::new(CANCELED, message)
+        }
     }
 
     /// Creates a failure of the Rust type with this path.
@@ -196,6 +212,11 @@ impl Error {
     /// Returns whether it was caused by an `E`: see [`Failure::is`].
     pub fn is<E>(&self) -> bool {
         self.failure().is_some_and(Failure::is::<E>)
+    }
+
+    /// Returns whether it was caused by a cancellation: see [`Failure::is_canceled`].
+    pub fn is_canceled(&self) -> bool {
+        self.failure().is_some_and(Failure::is_canceled)
     }
 
     /// Returns the details; `None` for the value of [`Ctx::continue_as_new`](crate::Ctx::continue_as_new).

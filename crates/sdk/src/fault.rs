@@ -38,7 +38,7 @@ pub(crate) enum Problem {
     Nondeterministic { first: String, second: String },
     #[error(
         "awaits something that is not a durable step, so nothing would wake it after a restart; {position}. Use I/O, \
-         channels, tasks and sleeping only in activities, and `ctx.sleep`, `ctx.event` and `ctx.until` here"
+         channels, tasks and sleeping only in activities, and `ctx.timer`, `ctx.event` and `ctx.until` here"
     )]
     ForeignFuture { position: String },
     #[error("wakes itself again and again without waiting for a step")]

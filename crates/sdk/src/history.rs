@@ -9,10 +9,10 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::data::Payload;
+use crate::data::{Payload, encode_or_panic};
 use crate::error::Failure;
 use crate::program::Aliases;
-use crate::wire::from_export;
+use crate::wire::{CANCEL_EVENT, from_export};
 
 /// The history of an instance's current execution. Save it as JSON, or export it with Longhaul's command line or dashboard.
 /// Then [`parse`](str::parse) and [`replay`](crate::testing::replay) it in a test, to find changes of the code that would break
@@ -92,12 +92,56 @@ pub(crate) struct Invocation {
     pub(crate) name: Name,
     pub(crate) version: Option<String>,
     pub(crate) input: Payload,
+    /// Replays do not compare them, so saved histories leave them out.
+    #[serde(skip)]
+    pub(crate) marks: Marks,
+}
+
+/// The properties of an activity's call that travel as its tags. An ordinary first attempt has none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Marks {
+    pub(crate) is_uncancelable: bool,
+    pub(crate) repeat: Option<Repeat>,
+}
+
+/// An attempt of a retry policy after the first one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Repeat {
+    /// Counts from 1, so it is at least 2.
+    pub(crate) attempt: u32,
+    /// The id of the first attempt's action.
+    pub(crate) first_id: i32,
+}
+
+impl Invocation {
+    pub(crate) fn new(name: Name, version: Option<String>, input: Payload) -> Self {
+        Self {
+            name,
+            version,
+            input,
+            marks: Marks::default(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ExternalEvent {
     pub(crate) name: String,
     pub(crate) data: Payload,
+}
+
+impl ExternalEvent {
+    /// Returns the event that cancels an instance.
+    pub(crate) fn cancel(reason: &str) -> Self {
+        Self {
+            name: CANCEL_EVENT.to_owned(),
+            data: encode_or_panic(&reason),
+        }
+    }
+
+    pub(crate) fn is_cancel(&self) -> bool {
+        self.name.eq_ignore_ascii_case(CANCEL_EVENT)
+    }
 }
 
 /// An operation for an entity.
@@ -168,6 +212,10 @@ impl Action {
         let (own, recorded) = (self.label(), recorded.label());
         own.kind == recorded.kind
             && (own.name == recorded.name || aliases.was_recorded_as(&own.name, &recorded.name))
+    }
+
+    pub(crate) fn is_uncancelable(&self) -> bool {
+        matches!(self, Self::Activity(call) if call.marks.is_uncancelable)
     }
 
     /// Returns the id by which an entity's reply refers to it.

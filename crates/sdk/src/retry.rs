@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use crate::error::Failure;
 
-/// Says how often a failed call is repeated, and after which pauses. The pauses are durable timers.
+/// Says how often a failed call is repeated, and after which pauses. The pauses are durable timers. A canceled call is
+/// never repeated.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -78,7 +79,7 @@ impl Retry {
         failure: &Failure,
     ) -> Option<Duration> {
         let is_over = attempt >= self.attempts || elapsed >= self.within;
-        if is_over || failure.non_retriable || !(self.applies)(failure) {
+        if is_over || failure.non_retriable || failure.is_canceled() || !(self.applies)(failure) {
             return None;
         }
         let max = self.pause_max.unwrap_or(PAUSE_MAX.max(self.first));

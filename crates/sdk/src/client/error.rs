@@ -26,7 +26,7 @@ pub enum Error {
     /// The instance has failed.
     #[error("the instance has failed: {0}")]
     Failed(Failure),
-    /// The instance was terminated, for this reason.
+    /// The instance was terminated or canceled, for this reason.
     #[error("the instance was terminated: {0}")]
     Terminated(String),
 }

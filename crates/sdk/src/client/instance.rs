@@ -7,6 +7,7 @@ use longhaul_contract::sidecar::OrchestrationState;
 
 use super::{Client, Error, State, Status};
 use crate::data::{decode, encode};
+use crate::history::ExternalEvent;
 use crate::wire::from_proto;
 use crate::{Argument, Data, Event, Failure, History, Orchestration};
 
@@ -124,7 +125,24 @@ impl<O: Data> Instance<O> {
             .await?)
     }
 
-    /// Ends the instance and its sub-orchestrations. Running activities are not interrupted.
+    /// Asks the instance and its sub-orchestrations to stop and clean up, and returns without waiting for that.
+    ///
+    /// Queued activities are dropped, and running ones learn of it from their next [heartbeat](crate::Task::heartbeat). When
+    /// they have returned, the open steps fail with an error that [`is_canceled`](crate::Error::is_canceled), and later steps
+    /// run normally. If the orchestration then returns an error, [`Instance::result`] gives [`Error::Terminated`] with this
+    /// reason, or [`Error::Failed`] if a step of the cleanup has failed.
+    ///
+    /// An instance that has handled a failure before may be compensating, so none of its steps is interrupted.
+    ///
+    /// It needs Longhaul 0.6 or later, and the `manage` permission. Other servers deliver an ordinary event, which
+    /// interrupts timers and event waits, but no calls.
+    pub async fn cancel(&self, reason: &str) -> Result<(), Error> {
+        let ExternalEvent { name, data } = ExternalEvent::cancel(reason);
+        Ok(self.client.calls.raise_event(&self.id, &name, data).await?)
+    }
+
+    /// Ends the instance and its sub-orchestrations without any cleanup: see [`Instance::cancel`]. Running activities
+    /// continue until their next [heartbeat](crate::Task::heartbeat).
     pub async fn terminate(&self, reason: &str) -> Result<(), Error> {
         let output = encode(&reason).map_err(Error::invalid_data)?;
         Ok(self

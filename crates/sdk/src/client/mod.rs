@@ -89,7 +89,7 @@ impl From<longhaul_client::Client> for Client {
 }
 
 /// Returns a random UUID.
-fn random_id() -> String {
+pub(crate) fn random_id() -> String {
     let [high, low] = [(); 2].map(|()| getrandom::u64().expect("the system has random numbers"));
     longhaul_client::request_id(&high.to_string(), low)
 }

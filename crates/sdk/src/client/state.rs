@@ -24,7 +24,7 @@ pub enum Status {
     Completed,
     /// It has returned an error.
     Failed,
-    /// A client has ended it.
+    /// A client has terminated it, or it has returned an error after a cancellation.
     Terminated,
 }
 

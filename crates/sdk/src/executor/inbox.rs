@@ -48,6 +48,10 @@ impl Inbox {
         event
     }
 
+    pub(super) fn is_awaited(&mut self, name: &str) -> bool {
+        !self.queues(name).steps.is_empty()
+    }
+
     pub(super) fn stop_waiting(&mut self, name: &str, step: Key) {
         self.queues(name).steps.remove(&step);
     }

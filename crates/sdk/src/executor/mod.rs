@@ -109,6 +109,12 @@ impl Execution {
         started.map_or_else(Vec::new, |it| it.shared.steps.borrow().pending())
     }
 
+    /// Returns whether a call has failed, other than by the instance's cancellation, and was not repeated.
+    pub(crate) fn has_failure(&self) -> bool {
+        let started = self.started.as_ref();
+        started.is_some_and(|it| !it.shared.steps.borrow().failures.is_empty())
+    }
+
     fn feed(
         &mut self,
         events: impl IntoIterator<Item = HistoryEvent>,
@@ -204,6 +210,7 @@ impl Started {
         if self.flags.saw_foreign_wake() {
             return Err(steps.foreign_future());
         }
+        let mut conditions = Vec::new();
         let waker = match event {
             HistoryEvent::TurnStarted(now) => {
                 steps.now = steps.now.max(now);
@@ -214,7 +221,13 @@ impl Started {
             }
             HistoryEvent::Ended { id, outcome } => steps.end(id, outcome),
             HistoryEvent::TimerFired { id } => steps.fire(id),
-            HistoryEvent::Raised(event) => steps.raise(event),
+            HistoryEvent::Raised(event) => {
+                // Conditions may depend on `Ctx::is_canceled`.
+                if event.is_cancel() {
+                    conditions = steps.take_condition_wakers();
+                }
+                steps.raise(event)
+            }
             HistoryEvent::Answered { request, outcome } => steps.reply(&request, outcome),
             HistoryEvent::Terminated(output) => {
                 if !matches!(
@@ -229,8 +242,18 @@ impl Started {
             HistoryEvent::Started { .. } | HistoryEvent::Suspended | HistoryEvent::Resumed => None,
         };
         drop(steps);
+        self.wake(waker.into_iter().chain(conditions))?;
+        loop {
+            let Some(interrupted) = self.shared.steps.borrow_mut().interrupt_next() else {
+                return Ok(());
+            };
+            self.wake([interrupted])?;
+        }
+    }
+
+    fn wake(&mut self, wakers: impl IntoIterator<Item = Waker>) -> Result<(), Problem> {
         self.flags
-            .listen(|| waker.into_iter().for_each(Waker::wake));
+            .listen(|| wakers.into_iter().for_each(Waker::wake));
         match self.flags.take_woken() {
             true => self.run(),
             false => Ok(()),

@@ -2,17 +2,20 @@
 //!
 //! Methods return the wakers to call, because a waker may run any code, and must not find this table borrowed.
 
+mod cancellation;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 use std::panic::Location;
 use std::task::{Poll, Waker};
 use std::time::{Duration, SystemTime};
 
+use self::cancellation::{Cancellation, Failures};
 use super::inbox::{Inbox, Numbered};
 use super::wakers::{StepWaker, Waiting};
 use crate::data::Payload;
 use crate::fault::Problem;
-use crate::history::{Action, Decision, Ending, ExternalEvent, Label, Name, Outcome};
+use crate::history::{Action, Decision, Ending, ExternalEvent, Label, Name, Outcome, Repeat};
 use crate::program::Aliases;
 use crate::{Error, Result, Retry};
 
@@ -52,6 +55,8 @@ pub(crate) struct Steps {
     /// Actions that the history does not have yet, sorted by id.
     unrecorded: VecDeque<(i32, Action, Source)>,
     inbox: Inbox,
+    cancellation: Option<Cancellation>,
+    pub(super) failures: Failures,
 }
 
 struct Step {
@@ -59,6 +64,8 @@ struct Step {
     source: Source,
     result: Option<Result<Payload>>,
     waker: Option<StepWaker>,
+    /// Whether it is a timer whose future can return an error.
+    is_fallible_timer: bool,
 }
 
 enum Kind {
@@ -83,6 +90,9 @@ struct Attempts {
     retry: Retry,
     made: u32,
     since: SystemTime,
+    first_id: i32,
+    /// The id of the timer before the next attempt.
+    pause: Option<i32>,
 }
 
 /// Calls of the orchestration.
@@ -96,6 +106,7 @@ impl Steps {
     /// Decides an action with a result. It gets its id here and not at its first poll, so ids follow the source.
     #[track_caller]
     pub(crate) fn begin(&mut self, action: Action) -> Key {
+        self.failures.note_call(&action);
         let id = self.decide(action.clone(), Location::caller());
         let key = self.next_key();
         match action.request() {
@@ -111,6 +122,16 @@ impl Steps {
                 attempts,
             },
         )
+    }
+
+    /// Begins a timer that a cancellation interrupts.
+    #[track_caller]
+    pub(crate) fn begin_fallible_timer(&mut self, at: SystemTime) -> Key {
+        let key = self.begin(Action::Timer(at));
+        if let Some(step) = self.steps.get_mut(&key) {
+            step.is_fallible_timer = true;
+        }
+        key
     }
 
     #[track_caller]
@@ -140,13 +161,20 @@ impl Steps {
     }
 
     pub(crate) fn set_retry(&mut self, key: Key, retry: Retry) {
-        if let Some(Kind::Action { attempts, .. }) = self.steps.get_mut(&key).map(|it| &mut it.kind)
+        if let Some(Kind::Action { id, attempts, .. }) =
+            self.steps.get_mut(&key).map(|it| &mut it.kind)
         {
+            // A policy that replaces another one keeps the identity and the pause of the call.
+            let (first_id, pause) = attempts
+                .as_ref()
+                .map_or((*id, None), |it| (it.first_id, it.pause));
             let since = self.now;
             *attempts = Some(Box::new(Attempts {
                 retry,
                 made: 1,
                 since,
+                first_id,
+                pause,
             }));
         }
     }
@@ -156,7 +184,10 @@ impl Steps {
         let step = step.expect("a step must not be polled again after it has ended");
         self.waiting.remove(step.waker.take());
         let result = match &mut step.kind {
-            Kind::Event { received, .. } => received.take().map(|(_, event)| Ok(event.data)),
+            Kind::Event {
+                received: received @ Some(_),
+                ..
+            } => received.take().map(|(_, event)| Ok(event.data)),
             _ => step.result.take(),
         };
         let Some(result) = result else {
@@ -233,6 +264,7 @@ impl Steps {
             source: Location::caller(),
             result: None,
             waker: None,
+            is_fallible_timer: false,
         };
         self.steps.insert(key, Box::new(step));
         self.has_progressed = true;
@@ -273,6 +305,7 @@ impl Steps {
 
     /// Ends an activity or a sub-orchestration, or begins the pause before its next attempt.
     pub(super) fn end(&mut self, id: i32, outcome: Outcome) -> Option<Waker> {
+        self.note_outcome(&outcome);
         let key = self.by_id.remove(&id)?;
         let step = self.steps.get_mut(&key)?;
         if let (
@@ -286,6 +319,7 @@ impl Steps {
             let elapsed = self.now.duration_since(attempts.since).unwrap_or_default();
             if let Some(pause) = attempts.retry.pause(attempts.made, elapsed, failure) {
                 attempts.made += 1;
+                attempts.pause = Some(self.last_id + 1);
                 let source = step.source;
                 let timer = self.decide(Action::Timer(after(self.now, pause)), source);
                 self.by_id.insert(timer, key);
@@ -302,12 +336,19 @@ impl Steps {
         let Kind::Action {
             id,
             action,
-            attempts: Some(_),
+            attempts: Some(attempts),
         } = &mut step.kind
         else {
             return self.complete(key, Ok(None));
         };
         *id = self.last_id + 1;
+        attempts.pause = None;
+        if let Action::Activity(call) = action {
+            call.marks.repeat = Some(Repeat {
+                attempt: attempts.made,
+                first_id: attempts.first_id,
+            });
+        }
         let (action, source) = (action.clone(), step.source);
         let attempt = self.decide(action, source);
         self.by_id.insert(attempt, key);
@@ -315,11 +356,15 @@ impl Steps {
     }
 
     pub(super) fn reply(&mut self, request: &str, outcome: Outcome) -> Option<Waker> {
+        self.note_outcome(&outcome);
         let key = self.by_request.remove(request)?;
         self.complete(key, outcome)
     }
 
     pub(super) fn raise(&mut self, event: ExternalEvent) -> Option<Waker> {
+        if event.is_cancel() {
+            self.cancel(&event);
+        }
         let event = self.inbox.number(event);
         self.offer(event)
     }
@@ -336,6 +381,11 @@ impl Steps {
     fn complete(&mut self, key: Key, outcome: Outcome) -> Option<Waker> {
         let step = self.steps.get_mut(&key)?;
         if let Kind::Action { id, action, .. } = &step.kind {
+            if let Err(failure) = &outcome
+                && (self.cancellation.is_none() || !failure.is_canceled())
+            {
+                self.failures.add(action);
+            }
             let failed = |failure| Error::of_step(format!("{action} (#{id})"), failure);
             step.result = Some(outcome.map_err(failed));
             return self.waiting.remove(step.waker.take());
@@ -368,6 +418,8 @@ impl Steps {
             conditions: BTreeSet::new(),
             unrecorded: VecDeque::new(),
             inbox: Inbox::default(),
+            cancellation: None,
+            failures: Failures::default(),
         }
     }
 
@@ -378,11 +430,14 @@ impl Steps {
 
     /// Returns the wakers of all conditions, which have to be checked again; `None` if the poll made no progress.
     pub(super) fn end_poll(&mut self) -> Option<Vec<Waker>> {
-        let wakers = self
-            .conditions
-            .iter()
-            .filter_map(|key| self.waiting.remove(self.steps.get_mut(key)?.waker.take()));
-        self.has_progressed.then(|| wakers.collect())
+        self.has_progressed.then(|| self.take_condition_wakers())
+    }
+
+    pub(super) fn take_condition_wakers(&mut self) -> Vec<Waker> {
+        let conditions = self.conditions.iter();
+        conditions
+            .filter_map(|key| self.waiting.remove(self.steps.get_mut(key)?.waker.take()))
+            .collect()
     }
 
     pub(super) fn foreign_future(&self) -> Problem {
@@ -393,9 +448,12 @@ impl Steps {
         Problem::ForeignFuture { position }
     }
 
-    /// Removes the external events that no step has taken.
+    /// Removes the external events that no step has taken. A cancellation is not among them, because it would interrupt
+    /// each further execution.
     pub(super) fn take_events(&mut self) -> Vec<ExternalEvent> {
-        self.inbox.take_all()
+        let mut events = self.inbox.take_all();
+        events.retain(|it| !it.is_cancel());
+        events
     }
 
     /// Returns the result of a turn. Its actions count as recorded from now on.

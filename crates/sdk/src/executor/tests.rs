@@ -1,5 +1,7 @@
 //! Tests that an orchestration decides the same however its history is split into turns.
 
+mod cancellation;
+
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -155,11 +157,7 @@ fn every_cut_of_a_history_gives_the_same_actions() {
 #[test]
 fn messages_behind_a_continue_as_new_are_not_lost() {
     let started = HistoryEvent::Started {
-        call: Invocation {
-            name: "endless".into(),
-            version: None,
-            input: None,
-        },
+        call: Invocation::new("endless".into(), None, None),
         at: SystemTime::UNIX_EPOCH,
     };
     let events = ["b", "a", "b"].map(|name| ExternalEvent {

@@ -52,6 +52,8 @@ impl Ctx {
     }
 
     /// Waits for an external event. Events that have arrived earlier count, and each is taken once.
+    ///
+    /// The wait fails with an error that [`is_canceled`](Error::is_canceled) if the instance is canceled meanwhile.
     #[track_caller]
     pub fn event<T: Data>(&self, event: Event<T>) -> Step<T> {
         Step::new(self, self.steps().begin_event(event.name))
@@ -69,12 +71,31 @@ impl Ctx {
     }
 
     /// Waits for any length of time. No worker keeps anything in memory meanwhile.
+    ///
+    /// The wait fails with an error that [`is_canceled`](Error::is_canceled) if the instance is canceled meanwhile.
+    #[track_caller]
+    pub fn timer(&self, pause: Duration) -> Step<()> {
+        let at = after(self.now(), pause);
+        Step::new(self, self.steps().begin_fallible_timer(at))
+    }
+
+    /// Does the same as [`Ctx::timer`], until a point in time.
+    #[track_caller]
+    pub fn timer_until(&self, at: SystemTime) -> Step<()> {
+        self.timer(at.duration_since(self.now()).unwrap_or_default())
+    }
+
+    /// Waits like [`Ctx::timer`], but cannot fail, which suits a time limit in a [`select`](crate::select).
+    ///
+    /// A cancellation does not interrupt it, because the code would continue as if the time had passed. If it is all that a
+    /// canceled instance waits for, the server stops the instance and reports it as `cancel-ignored`. Histories do not
+    /// distinguish the two functions, so you can replace one with the other while instances are running.
     #[track_caller]
     pub fn sleep(&self, pause: Duration) -> Sleep {
         Sleep(self.begin(Action::Timer(after(self.now(), pause))))
     }
 
-    /// Waits until a point in time.
+    /// Does the same as [`Ctx::sleep`], until a point in time.
     #[track_caller]
     pub fn sleep_until(&self, at: SystemTime) -> Sleep {
         self.sleep(at.duration_since(self.now()).unwrap_or_default())
@@ -102,7 +123,7 @@ impl Ctx {
     /// # async fn clean_up(_: Task, _: u64) -> Result<()> { Ok(()) }
     /// async fn hourly(ctx: Ctx, round: u64) -> Result<()> {
     ///     ctx.call(clean_up, round).await?;
-    ///     ctx.sleep(Duration::from_secs(3600)).await;
+    ///     ctx.timer(Duration::from_secs(3600)).await?;
     ///     ctx.continue_as_new(hourly, round + 1)
     /// }
     /// ```
@@ -140,6 +161,16 @@ impl Ctx {
         self.steps().made_ids += 1;
         let number = self.steps().made_ids;
         self.derive_id("id", number)
+    }
+
+    /// Returns whether the instance has been [canceled](crate::client::Instance::cancel) by this point of its history.
+    pub fn is_canceled(&self) -> bool {
+        self.steps().cancel_reason().is_some()
+    }
+
+    /// Returns the reason if the instance has been canceled by this point of its history. It is empty if none was given.
+    pub fn cancel_reason(&self) -> Option<String> {
+        self.steps().cancel_reason().map(str::to_owned)
     }
 
     /// Returns the id of the instance.
@@ -196,11 +227,7 @@ impl Ctx {
 
     #[track_caller]
     fn invocation(&self, name: Name, input: &impl Serialize) -> Invocation {
-        Invocation {
-            name,
-            version: self.0.version.clone(),
-            input: encode_or_panic(input),
-        }
+        Invocation::new(name, self.0.version.clone(), encode_or_panic(input))
     }
 
     #[track_caller]

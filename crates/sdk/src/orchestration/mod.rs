@@ -5,6 +5,9 @@
 //!
 //! A step begins where it is called, whether or not it is awaited. Dropping its future discards the result and ends its
 //! retries, but does not cancel the work.
+//!
+//! When a client [cancels](crate::client::Instance::cancel) the instance, its open steps fail with an error that
+//! [`is_canceled`](crate::Error::is_canceled). Later steps run normally, so that the orchestration can clean up.
 
 mod combinators;
 mod ctx;

@@ -13,7 +13,7 @@ use crate::executor::Key;
 use crate::history::Action;
 use crate::{Data, Result, Retry};
 
-/// The future of an external event, or of the result of an operation.
+/// The future of an external event, of a timer, or of the result of an operation.
 #[must_use = "the step has begun; await its result, or drop it on purpose"]
 pub struct Step<T> {
     ctx: Ctx,
@@ -107,6 +107,20 @@ impl<T: Data, Kind> Call<T, Kind> {
     }
 }
 
+impl<T: Data> Call<T> {
+    /// Lets the activity run and keep its result if the instance is canceled meanwhile. Use it for cleanup that also runs
+    /// after a success, which the server cannot distinguish from ordinary work.
+    ///
+    /// If the instance waits for nothing else, the cancellation fails its next step instead. So mark each step of the cleanup.
+    pub fn uncancelable(self) -> Self {
+        self.amend(|action| {
+            if let Action::Activity(call) = action {
+                call.marks.is_uncancelable = true;
+            }
+        })
+    }
+}
+
 impl<T: Data> Call<T, Child> {
     /// Sets the instance id of the sub-orchestration. Default: a UUID.
     pub fn id(self, id: impl Into<String>) -> Self {
@@ -127,7 +141,7 @@ impl<T: Data, Kind> Future for Call<T, Kind> {
     }
 }
 
-/// The future of a durable timer.
+/// The future of a durable timer that cannot fail.
 #[must_use = "the orchestration only waits if this is awaited"]
 pub struct Sleep(pub(super) Step<()>);
 

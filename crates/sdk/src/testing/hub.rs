@@ -84,11 +84,7 @@ impl Hub {
         self.started += 1;
         let name = self.aliases().of_orchestration(&orchestration);
         let id = format!("{name}-{}", self.started);
-        let call = Invocation {
-            name,
-            version: self.version.clone(),
-            input: encode_or_panic(&input),
-        };
+        let call = Invocation::new(name, self.version.clone(), encode_or_panic(&input));
         self.scheduler.start(id.clone(), call, None);
         self.instance(orchestration, id)
     }
@@ -135,6 +131,18 @@ impl Hub {
     /// Resumes an instance.
     pub fn resume<O>(&mut self, run: &Run<O>) {
         self.send(Duration::ZERO, run, HistoryEvent::Resumed);
+    }
+
+    /// Cancels an instance and its sub-orchestrations: see [`Instance::cancel`](crate::client::Instance::cancel).
+    ///
+    /// To cancel it halfway, call [`Hub::advance`] first. An activity that is [slow](Hub::slow) runs at the end of its time,
+    /// and its heartbeats then fail. An instance that ignores the cancellation is [`Error::Stuck`].
+    pub fn cancel<O>(&mut self, run: &Run<O>, reason: &str) {
+        self.send(
+            Duration::ZERO,
+            run,
+            HistoryEvent::Raised(ExternalEvent::cancel(reason)),
+        );
     }
 
     /// Terminates an instance and its sub-orchestrations.

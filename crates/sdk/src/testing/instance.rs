@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::cancellation::Cancellation;
 use crate::Fault;
 use crate::data::Payload;
 use crate::executor::{Execution, silently};
@@ -32,6 +33,7 @@ pub(super) struct Instance {
     pub(super) history: Vec<HistoryEvent>,
     pub(super) status: Payload,
     pub(super) ending: Option<Ending>,
+    pub(super) cancellation: Option<Cancellation>,
     functions: Arc<Functions>,
     /// Dropped after a fault.
     kept: Result<Execution, Fault>,
@@ -54,6 +56,7 @@ impl Instance {
             history: Vec::new(),
             status: None,
             ending: None,
+            cancellation: None,
         }
     }
 
@@ -63,6 +66,11 @@ impl Instance {
             Ok(execution) => execution.pending(),
             Err(fault) => vec![format!("corrected code: {fault}")],
         }
+    }
+
+    /// Returns whether a call has failed, other than by the instance's cancellation, and was not repeated.
+    pub(super) fn has_failure(&self) -> bool {
+        self.kept.as_ref().is_ok_and(Execution::has_failure)
     }
 
     /// Runs a turn with the events of the inbox, and appends it to the history. Returns `None` after an earlier fault.

@@ -1,6 +1,7 @@
 //! Tests programs without a server: [`Hub`] runs them with a clock that jumps, and [`replay`] checks them against saved
 //! histories.
 
+mod cancellation;
 mod entities;
 mod hub;
 mod instance;
@@ -23,7 +24,7 @@ pub enum Error {
     /// The instance has failed.
     #[error("the instance has failed: {0}")]
     Failed(Failure),
-    /// The instance was terminated.
+    /// The instance was terminated, or has returned an error after a cancellation.
     #[error("the instance was terminated")]
     Terminated,
     /// The code of this instance or of another one has a fault.

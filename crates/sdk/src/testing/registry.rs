@@ -7,6 +7,7 @@ use longhaul_client::worker::{ActivityCall, Operated, Operation, Registry, Turn,
 use longhaul_contract::sidecar::{OrchestratorAction, TaskFailureDetails};
 
 use crate::activity::Caller;
+use crate::client::random_id;
 use crate::executor::Execution;
 use crate::history::EntityMessage;
 use crate::program::Functions;
@@ -16,8 +17,9 @@ use crate::{Fault, Program};
 
 /// Returns the program as a registry, so that tests of a server can also run it over the service of Durable Functions.
 ///
-/// A registry cannot express everything: there is no custom status, activities have no versions, a fault fails its
-/// instance, and an operation fails if it signals an entity or starts an orchestration.
+/// A registry cannot express everything: there is no custom status, activities have no versions, attempt numbers, stable
+/// idempotency keys or heartbeats, a fault fails its instance, and an operation fails if it signals an entity or starts an
+/// orchestration.
 pub fn registry<S>(program: Program<S>) -> Registry {
     let all = Arc::new(program.functions);
     let mut registry = Registry::default();
@@ -61,7 +63,9 @@ async fn run(
     let caller = Caller {
         instance: call.instance_id,
         step: call.task_id,
-        trace_parent: None,
+        // A registry does not pass it on, and no two calls may share an idempotency key.
+        execution: random_id(),
+        ..Caller::default()
     };
     let running =
         functions.run_activity(caller, from_proto::invocation(call.name, None, call.input));

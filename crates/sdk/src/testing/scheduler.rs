@@ -8,7 +8,7 @@ use super::Error;
 use super::entities::{Entity, Request};
 use super::instance::{ExecutionId, Instance, StepId};
 use super::runtime::ActivityRuntime;
-use crate::activity::Caller;
+use crate::activity::{Caller, Heartbeats};
 use crate::data::Payload;
 use crate::executor::after;
 use crate::history::{Action, Ending, HistoryEvent, Invocation, Name, Outcome};
@@ -131,8 +131,13 @@ impl Scheduler {
         let Some(instance) = self.running(execution) else {
             return;
         };
+        if let HistoryEvent::Raised(event) = &event
+            && event.is_cancel()
+        {
+            return self.cancel(execution, event);
+        }
         instance.inbox.push(event);
-        if instance.inbox.len() == 1 {
+        if instance.inbox.len() == 1 || instance.cancellation.is_some() {
             self.schedule(self.now, Due::Turn(execution.clone()));
         }
     }
@@ -147,7 +152,7 @@ impl Scheduler {
         let now = self.now;
         let Some(decision) = self
             .running(execution)
-            .map_or(Ok(None), |it| it.turn(now))?
+            .map_or(Ok(None), |it| it.turn_unless_held(now))?
         else {
             return Ok(());
         };
@@ -157,6 +162,7 @@ impl Scheduler {
         if let Some((_, ending)) = decision.ending {
             self.end(execution, ending);
         }
+        self.stop_calls(execution);
         Ok(())
     }
 
@@ -186,13 +192,18 @@ impl Scheduler {
         }
     }
 
-    fn end(&mut self, execution: &ExecutionId, ending: Ending) {
+    pub(super) fn end(&mut self, execution: &ExecutionId, ending: Ending) {
         self.release_locks(execution);
         let Some(instance) = self.running(execution) else {
             return;
         };
-        instance.ending = Some(ending.clone());
         let parent = instance.parent.take();
+        if let Some(reason) = instance.reason_for_ending_as_canceled(&ending) {
+            instance.ending = Some(Ending::Terminated(reason));
+            let failure = Failure::canceled("the sub-orchestration was canceled");
+            return self.end_step(parent, Err(failure));
+        }
+        instance.ending = Some(ending.clone());
         match ending {
             Ending::Returned(outcome) => self.end_step(parent, outcome),
             Ending::Terminated(output) => {
@@ -224,13 +235,10 @@ impl Scheduler {
                 carried,
             } => {
                 let (name, status) = (instance.name.clone(), instance.status.take());
+                let cancellation = instance.cancellation.take();
                 self.start(
                     execution.instance.clone(),
-                    Invocation {
-                        name,
-                        version,
-                        input,
-                    },
+                    Invocation::new(name, version, input),
                     parent,
                 );
                 let next = self
@@ -238,6 +246,7 @@ impl Scheduler {
                     .get_mut(&execution.instance)
                     .expect("just started");
                 next.status = status;
+                next.cancellation = cancellation;
                 next.inbox
                     .extend(carried.into_iter().map(HistoryEvent::Raised));
             }
@@ -248,10 +257,18 @@ impl Scheduler {
         let outcome = match self.fakes.get_mut(&*call.name) {
             Some(fake) => fake(call.input),
             None => {
+                let (execution, id) = &step;
+                let is_wanted = self.running(execution).is_some_and(|it| it.wants(*id));
                 let caller = Caller {
-                    instance: step.0.instance.clone(),
-                    step: step.1,
+                    instance: execution.instance.clone(),
+                    execution: execution.number.to_string(),
+                    step: *id,
+                    repeat: call.marks.repeat,
                     trace_parent: None,
+                    heartbeats: match is_wanted {
+                        true => Heartbeats::Dropped,
+                        false => Heartbeats::Rejected,
+                    },
                 };
                 let running = self.functions.run_activity(caller, call)?;
                 self.runtime.block_on(running)

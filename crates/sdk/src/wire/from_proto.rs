@@ -142,11 +142,7 @@ fn message(
 pub(crate) fn invocation(name: String, version: Option<String>, input: Payload) -> Invocation {
     // Source: the .NET SDK sends an empty version instead of none.
     let version = version.filter(|it| !it.is_empty());
-    Invocation {
-        name: name.into(),
-        version,
-        input,
-    }
+    Invocation::new(name.into(), version, input)
 }
 
 pub(crate) fn failure(mut details: proto::TaskFailureDetails) -> Failure {

@@ -2,7 +2,13 @@
 
 pub(crate) mod from_export;
 pub(crate) mod from_proto;
+pub(crate) mod tags;
 pub(crate) mod to_proto;
+
+/// The external event that cancels an instance. Its data is the reason.
+pub(crate) const CANCEL_EVENT: &str = "longhaul.cancel";
+/// The external event with which an activity reports its progress.
+pub(crate) const HEARTBEAT_EVENT: &str = "longhaul.heartbeat";
 
 /// The property of a failure that has the path of its Rust type.
 const RUST_TYPE: &str = "rustType";

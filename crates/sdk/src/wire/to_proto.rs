@@ -9,7 +9,7 @@ use longhaul_contract::sidecar::orchestrator_action::OrchestratorActionType as A
 use longhaul_contract::sidecar::send_entity_message_action::EntityMessageType;
 use longhaul_contract::sidecar::{self as proto, OrchestrationStatus};
 
-use super::{DATA, RUST_TYPE};
+use super::{DATA, RUST_TYPE, tags};
 use crate::Failure;
 use crate::entity::EntityEffect;
 use crate::history::{Action, Decision, Ending, ExternalEvent, Outcome};
@@ -56,7 +56,7 @@ impl Sender {
                 version: call.version,
                 input: call.input,
                 parent_trace_context: self.trace.clone(),
-                ..Default::default()
+                tags: tags::of(call.marks),
             }),
             Action::Child { instance, call } => {
                 ActionType::CreateSubOrchestration(proto::CreateSubOrchestrationAction {

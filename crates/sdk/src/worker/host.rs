@@ -10,12 +10,12 @@ use longhaul_contract::sidecar::history_event::EventType;
 use super::faults::{Faults, OnFault};
 use super::threads::Threads;
 use crate::Failure;
-use crate::activity::Caller;
+use crate::activity::{Caller, Heartbeats, Recipient};
 use crate::executor::Execution;
 use crate::history::{Decision, Ending};
 use crate::program::Functions;
 use crate::wire::to_proto::{NO_ACTION, Sender};
-use crate::wire::{from_proto, to_proto};
+use crate::wire::{from_proto, tags, to_proto};
 
 /// Pause before a work item is given back, in case the server delivers it again at once.
 const GIVE_BACK_PAUSE: Duration = Duration::from_millis(250);
@@ -23,6 +23,7 @@ const GIVE_BACK_PAUSE: Duration = Duration::from_millis(250);
 pub(super) struct ProgramHost {
     runner: Runner,
     threads: Threads,
+    recipient: Arc<Recipient>,
 }
 
 /// Runs turns and batches on the calling thread.
@@ -33,11 +34,12 @@ struct Runner {
 }
 
 impl ProgramHost {
-    pub(super) fn new(functions: Functions, faults: Arc<Faults>) -> Self {
+    pub(super) fn new(functions: Functions, faults: Arc<Faults>, recipient: Recipient) -> Self {
         let functions = Arc::new(functions);
         Self {
             runner: Runner { functions, faults },
             threads: Threads::start(),
+            recipient: Arc::new(recipient),
         }
     }
 
@@ -91,14 +93,25 @@ impl Host for ProgramHost {
     }
 
     async fn run_activity(&self, request: proto::ActivityRequest) -> Option<ActivityOutcome> {
-        let instance = request
-            .orchestration_instance
-            .unwrap_or_default()
-            .instance_id;
+        self.run_activity_with_token(request, "").await
+    }
+
+    async fn run_activity_with_token(
+        &self,
+        request: proto::ActivityRequest,
+        completion_token: &str,
+    ) -> Option<ActivityOutcome> {
+        let proto::OrchestrationInstance {
+            instance_id: instance,
+            execution_id,
+        } = request.orchestration_instance.unwrap_or_default();
         let caller = Caller {
             instance: instance.clone(),
+            execution: execution_id.unwrap_or_default(),
             step: request.task_id,
+            repeat: tags::repeat(&request.tags),
             trace_parent: request.parent_trace_context.map(|it| it.trace_parent),
+            heartbeats: Heartbeats::to(self.recipient.clone(), completion_token.to_owned()),
         };
         let call = from_proto::invocation(request.name, request.version, request.input);
         match self.runner.functions.run_activity(caller, call) {

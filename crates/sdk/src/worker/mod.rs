@@ -16,6 +16,7 @@ use longhaul_client::ConnectError;
 use longhaul_client::worker::{History, Slots};
 use tokio::time::{Instant, sleep};
 
+use crate::activity::Recipient;
 use crate::{Client, Ctx, Data, Method, Program, Result, Task, client};
 
 /// Number of work items of each kind that a worker takes at a time by default.
@@ -26,7 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs the work items of a task hub. It gets only those whose names and versions it has, so workers of other programs and
-/// languages can share the hub. It reconnects by itself.
+/// languages can share the hub. It reconnects by itself. Its activities continue meanwhile, and it repeats their results for up
+/// to 30 minutes until the server is back.
 ///
 /// Activities are tasks of the tokio runtime. Orchestrations and entities run on threads without a runtime, so that a long
 /// replay delays no I/O, and tokio's timers and `spawn` panic where an orchestration calls them by mistake.
@@ -71,7 +73,7 @@ impl Worker {
 }
 
 impl<S: Send + Sync + 'static> Worker<S> {
-    /// Creates a worker for a program. It shares the client's connection.
+    /// Creates a worker for a program. It opens a connection of its own to the client's task hub.
     pub fn new(client: &Client, program: Program<S>) -> Self {
         Self {
             client: client.clone(),
@@ -136,13 +138,11 @@ impl<S: Send + Sync + 'static> Worker<S> {
     /// Outside of a tokio runtime, or if the system cannot start threads.
     pub fn start(self) -> RunningWorker {
         let faults = Arc::new(Faults::new(self.on_fault));
-        let host = ProgramHost::new(self.program.functions, faults.clone());
-        let worker = longhaul_client::Worker::start_host(
-            self.client.calls,
-            host,
-            self.slots,
-            History::Streamed,
-        );
+        let client = self.client.calls.with_default_worker_id();
+        let recipient = Recipient::of(client.clone());
+        let host = ProgramHost::new(self.program.functions, faults.clone(), recipient);
+        let worker =
+            longhaul_client::Worker::start_host(client, host, self.slots, History::Streamed);
         RunningWorker { worker, faults }
     }
 
@@ -167,7 +167,11 @@ impl RunningWorker {
         self.faults.count()
     }
 
-    /// Takes no more work items, and waits for the running ones.
+    /// Takes no more work items, and waits until the running ones have ended and their results are sent. The worker stays
+    /// connected meanwhile, so that the server gives them to no other worker.
+    ///
+    /// If the server is down, the worker keeps trying to send a result for as long as the activity ran, and for at least 16
+    /// seconds.
     pub async fn stop(self) {
         self.worker.stop().await;
     }

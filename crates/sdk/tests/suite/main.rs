@@ -1,5 +1,7 @@
 //! Tests of the crate as programs use it, without a server.
 
+mod attempts;
+mod cancellation;
 mod entities;
 mod faults;
 mod logging;

@@ -1,15 +1,19 @@
 //! The scenarios of the official SDKs, written with the SDK for Rust.
 
+mod cancellation;
 mod deployments;
 mod entities;
 mod instances;
+mod long_activities;
 mod operating;
 mod steps;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul::client::{self, Instance, Status};
 use longhaul::{Client, Ctx, Data, Error, Event, Program, Result, Task, Worker};
+use tokio::sync::watch;
 
 use crate::binary::dev::Dev;
 
@@ -68,5 +72,43 @@ async fn failure_of<O: Data>(instance: &Instance<O>) -> longhaul::Failure {
     match instance.result().await {
         Err(client::Error::Failed(failure)) => failure,
         other => panic!("{} has not failed: {:?}", instance.id(), other.err()),
+    }
+}
+
+/// The lines that the activities and the test have written. Each side waits for the other's lines.
+#[derive(Clone, Default)]
+struct Journal(Arc<watch::Sender<Vec<String>>>);
+
+impl Journal {
+    fn write(&self, line: impl Into<String>) {
+        self.0.send_modify(|lines| lines.push(line.into()));
+    }
+
+    async fn wait_for(&self, line: &str) {
+        let mut lines = self.0.subscribe();
+        let found = lines.wait_for(|lines| lines.iter().any(|it| it == line));
+        drop(found.await.expect("the sender is alive"));
+    }
+
+    fn lines(&self) -> Vec<String> {
+        self.0.borrow().clone()
+    }
+}
+
+/// Sends heartbeats until one fails.
+async fn beat(task: &Task<Journal>, progress: &str) -> Error {
+    let mut clock = tokio::time::interval(MOMENT);
+    loop {
+        clock.tick().await;
+        if let Err(error) = task.heartbeat(progress).await {
+            return error;
+        }
+    }
+}
+
+async fn reason_of<O: Data>(instance: &Instance<O>) -> String {
+    match instance.result().await {
+        Err(client::Error::Terminated(reason)) => reason,
+        other => panic!("{} was not terminated: {:?}", instance.id(), other.err()),
     }
 }

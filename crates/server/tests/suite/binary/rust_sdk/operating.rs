@@ -10,7 +10,7 @@ use super::*;
 use crate::binary::dev::longhaul;
 
 /// Returns what a command prints about the server.
-fn printed(server: &Dev, words: &[&str]) -> String {
+pub(super) fn printed(server: &Dev, words: &[&str]) -> String {
     let endpoint = format!("--endpoint=http://127.0.0.1:{}", server.port());
     let output = longhaul(words).arg(endpoint).output().expect("runs");
     String::from_utf8(output.stdout).expect("text")
