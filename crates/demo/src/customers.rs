@@ -19,7 +19,7 @@ pub(crate) async fn customers(ctx: Ctx, number: u64) -> Result<()> {
         .retry(Retry::times(60))
         .await?;
     if number >= FIRST_ORDERS {
-        ctx.sleep(PAUSE).await;
+        ctx.timer(PAUSE).await?;
     }
     ctx.continue_as_new(customers, number + 1)
 }

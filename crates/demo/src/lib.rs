@@ -7,6 +7,8 @@
 //!                     └─ delivery ─► pack …, book_carrier (fails now and then)
 //!
 //! import_catalog ─► import_shelf ─► import_pictures ─► resize … (one fails)       DafxShopkeeper (an agent)
+//!
+//! training ─► rent_gpu, train_model (long, with heartbeats), return_gpu (also after a cancellation)
 //! ```
 
 mod catalog;
@@ -16,6 +18,7 @@ mod orders;
 mod schedule;
 mod shopkeeper;
 mod stock;
+mod training;
 
 use longhaul::client::{Error, Start};
 use longhaul::{Client, Data, Endpoint, Program, RunningWorker, Worker};
@@ -29,7 +32,7 @@ pub const HUB: &str = "demo";
 
 /// The first things to try, each with its subcommand.
 #[rustfmt::skip]
-const SUGGESTIONS: [(&str, &str); 9] = [
+const SUGGESTIONS: [(&str, &str); 11] = [
     ("Watch orders come and go", "tail"),
     ("Ask why an order waits", "instance why order-1"),
     ("Approve it", "instance raise-event order-1 approval --input true"),
@@ -39,13 +42,15 @@ const SUGGESTIONS: [(&str, &str); 9] = [
     ("See the limits for the bank", "queue list"),
     ("Follow a failure to its step", "instance why import"),
     ("Read an agent's conversation", "agent get @dafxshopkeeper@ada"),
+    ("See the progress of a long job", "instance why training"),
+    ("Cancel it, and let it clean up", "instance cancel training --reason 'too expensive' --wait"),
 ];
 
 /// Returns the first things to try. Each command starts with `program` and ends with `options`.
 #[must_use]
 pub fn guide(program: &str, options: &str) -> String {
     let steps = (1..).zip(SUGGESTIONS).map(|(number, (purpose, command))| {
-        format!("  {number}. {purpose:<32}{program} {command} -H {HUB}{options}\n")
+        format!(" {number:>2}. {purpose:<32}{program} {command} -H {HUB}{options}\n")
     });
     format!(
         "  A demo shop is running in the task hub {HUB}. Open it in the dashboard, or try these in another terminal:\n\n{}\n  \
@@ -66,13 +71,15 @@ pub async fn run(url: String) {
 }
 
 async fn open(url: &str) -> longhaul::Result<RunningWorker> {
+    // The server would leave the activities of an earlier process with a worker that has the same id.
     let endpoint = Endpoint::new(url)?
         .with_task_hub(HUB)
-        .with_worker_id("demo-shop");
+        .with_worker_id(format!("demo-shop-{:08x}", fastrand::u32(..)));
     let client = Client::connect_to(endpoint).await?;
     let worker = Worker::new(&client, program(client.clone())).start();
     start_unless_there(client.start(customers::customers, 1).id("customers")).await?;
     start_unless_there(client.start(housekeeping::audit, ()).id("audit")).await?;
+    start_unless_there(client.start(training::training, 1).id("training")).await?;
     start_unless_there(
         client
             .start(catalog::import_catalog, "acme".to_owned())
@@ -130,6 +137,10 @@ fn program(client: Client) -> Program<Client> {
         .activity(catalog::list_shelves)
         .activity(catalog::read_prices)
         .activity(catalog::resize)
+        .orchestration(training::training)
+        .activity(training::rent_gpu)
+        .activity(training::train_model)
+        .activity(training::return_gpu)
         .operation(DafxShopkeeper::run)
         .operation(Schedule::create)
         .operation_as("CreateSchedule", Schedule::configure)

@@ -12,6 +12,7 @@ const CORRUPT_MS = 20_000;
 let server: Longhaul;
 let browser: Browser;
 let failedAt: number;
+let worker: string;
 
 beforeAll(async () => {
   [server, browser] = await Promise.all([startLonghaul(process.env.LONGHAUL_BIN!, {}, ["--demo"]), launch()]);
@@ -21,6 +22,7 @@ beforeAll(async () => {
     interval: 200,
   });
   failedAt = Date.now();
+  worker = (await (await fetch(`${server.url}/api/v1${HUB}/workers`)).json()).items[0].id;
 }, 300_000);
 afterAll(() => Promise.all([browser?.close(), server?.close()]));
 
@@ -32,10 +34,10 @@ test.each([
   ["agents", `${HUB}/agents`, "tokens"],
   ["session", `${HUB}/agents/%40dafxshopkeeper%40ada`, "look_up_price"],
   ["schedule", `${HUB}/schedules/clean-up`, "every minute"],
-  ["worker", `${HUB}/workers/demo-shop`, "resize"],
+  ["worker", `${HUB}/workers/WORKER`, "resize"],
   ["task queue", `${HUB}/queues/payments`, "dispatched"],
 ])("%s: accessible in both themes, and usable on a phone", async (_, path, shows) => {
-  const { page, complaints, close } = await visit(browser, server.url, path);
+  const { page, complaints, close } = await visit(browser, server.url, path.replace("WORKER", worker));
   await expectUsable(page, shows);
   expect(complaints).toEqual([]);
   await close();

@@ -38,8 +38,8 @@ def test_the_guide(tmp_path: Path):
 
     try:
         eventually(lambda: "Finally, kill the server" in server.log_tail(), what="the guide")
-        steps = re.findall(r"^  \d\. .*  (\S.*)$", server.log.read_text(), re.MULTILINE)
-        _, why, approve, causes, retry, stuck, limits, failure, agent = steps
+        steps = re.findall(r"^ [ \d]\d\. .*  (\S.*)$", server.log.read_text(), re.MULTILINE)
+        _, why, approve, causes, retry, stuck, limits, failure, agent, progress, cancel = steps
         prints(causes, "no free truck")
         exports = "; ".join(re.findall(r"export .*", server.log.read_text()))
         prints(f"{exports}; longhaul instance get order-1 -H demo", "waiting for the event")
@@ -53,6 +53,10 @@ def test_the_guide(tmp_path: Path):
         assert "mug" in hub.completed(report)
         prints(failure, "resize")
         prints(agent, "assistant")
+        prints(progress, " of 500")
+        paste(cancel)
+        prints(f"{exports}; longhaul instance get training -H demo", "returned the GPU")
+        assert "too expensive" in hub.ended("training").serialized_output
         for page in ["agents", "entities", "schedules", "workers", "backlog"]:
             assert json.load(urlopen(f"http://{server.address}/api/v1/hubs/demo/{page}"))["items"], page
 
