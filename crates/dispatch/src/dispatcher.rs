@@ -18,6 +18,7 @@
 //! Other crates change the components only through the dispatcher. They read them through shared references, or with
 //! [`report`](crate::report).
 
+mod cancellation;
 mod claim;
 mod completion;
 mod components;

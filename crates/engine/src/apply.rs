@@ -3,8 +3,8 @@
 use crate::command::{Command, Undo};
 use crate::commands::context::Context;
 use crate::commands::{
-    activity, blobs, create, delivery, entity, purge, raise, rewind, suspension, terminate, timers,
-    turn,
+    activity, blobs, cancel, create, delivery, entity, purge, raise, rewind, suspension, terminate,
+    timers, turn,
 };
 use crate::effects::{Outcome, Reply};
 use crate::now::Now;
@@ -85,6 +85,8 @@ fn apply_inner(context: &mut Context<'_>, command: Command) -> Result<Reply, Tab
             };
             terminate::request(context, &key, request)?
         }
+        Command::Cancel { key, request } => cancel::request(context, &key, request)?,
+        Command::AdvanceCancellation(advance) => cancel::advance(context, *advance)?,
         Command::CompleteTurn(turn) => turn::complete(context, *turn)?,
         Command::ForceTurn { key } => turn::force(context, &key)?,
         Command::CompleteActivity {

@@ -33,12 +33,27 @@ pub enum Reason {
     Deadlocked = 7,
     /// One of its work items, or an entity that it waits for, is held because of a code mismatch.
     Held = 8,
+    /// Its orchestrator has not reacted to a cancellation, and has no further turns.
+    CancelIgnored = 9,
+    /// It keeps running after a cancellation, because it may be compensating.
+    CancelDeferred = 10,
+    /// It has not finished within [`crate::cancel::OVERDUE`] after a cancellation.
+    CancelOverdue = 11,
 }
 
-/// Orders reasons by their numbers, except that a hold comes right after a suspension, because it explains the other symptoms.
+/// Orders reasons by their numbers, except that a hold comes right after a suspension, because it explains the other symptoms. An
+/// ignored or deferred cancellation is next, because it waits for an operator.
 impl Ord for Reason {
     fn cmp(&self, other: &Self) -> Ordering {
-        let rank = |it: Self| (it != Self::Suspended, it != Self::Held, it as u8);
+        let rank = |it: Self| {
+            let waits_for_operator = matches!(it, Self::CancelIgnored | Self::CancelDeferred);
+            (
+                it != Self::Suspended,
+                it != Self::Held,
+                !waits_for_operator,
+                it as u8,
+            )
+        };
         rank(*self).cmp(&rank(*other))
     }
 }
@@ -51,7 +66,7 @@ impl PartialOrd for Reason {
 
 impl Reason {
     /// All reasons, by their numbers.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -61,6 +76,9 @@ impl Reason {
         Self::NoWorker,
         Self::Deadlocked,
         Self::Held,
+        Self::CancelIgnored,
+        Self::CancelDeferred,
+        Self::CancelOverdue,
     ];
 
     /// The reasons that depend on times and counts in the leader's memory. A new leader may begin these from zero.

@@ -10,6 +10,7 @@ use longhaul_types::{
 
 use crate::FeatureLevel;
 use crate::blobs::BlobChange;
+use crate::cancel;
 use crate::early::Digest;
 use crate::entity::CriticalSection;
 use crate::instance::{Dialect, InboxMessage, Status, Tags};
@@ -70,6 +71,15 @@ pub enum Command {
         /// Whether its children are terminated, too.
         recurse: bool,
     },
+    /// A client [cancels](cancel) an instance. Needs [`longhaul_types::Feature::Cancellation`].
+    Cancel {
+        /// The instance.
+        key: InstanceKey,
+        /// The request.
+        request: cancel::Request,
+    },
+    /// The leader has decided how a cancellation continues.
+    AdvanceCancellation(Box<cancel::Advance>),
     /// A worker finished a turn.
     CompleteTurn(Box<CompleteTurn>),
     /// A worker finished an activity: an encoded TaskCompleted or TaskFailed `HistoryEvent`.
@@ -185,7 +195,7 @@ pub enum Command {
         /// The command; never another `Once`.
         command: Box<Command>,
     },
-    /// A termination, suspension, resumption or rewind whose history event names the caller.
+    /// A termination, cancellation, suspension, resumption or rewind whose history event names the caller.
     By {
         /// Name of the person or key.
         caller: Arc<str>,

@@ -25,7 +25,9 @@ pub fn turn_ready(instance: &Instance, now: Timestamp) -> bool {
     // The clock may have been set back since the first turn. The instance continues nevertheless.
     let has_begun = instance.turns > 0;
     let is_early = !has_begun && instance.scheduled_start.is_some_and(|start| start > now);
-    if !has_reason || is_early || instance.waits_for_entities() {
+    let cancellation = instance.cancellation.as_ref();
+    let is_withheld = cancellation.is_some_and(|it| it.withholds_turns());
+    if !has_reason || is_early || is_withheld || instance.waits_for_entities() {
         return false;
     }
     match instance.status {
@@ -305,11 +307,16 @@ fn next_turn(
     let (trace, parent_trace) = (instance.trace.clone(), instance.parent_trace.clone());
     let (rewound, dialect) = (instance.rewound, instance.dialect);
     let mut new = Vec::with_capacity(instance.inbox.len().min(limits::TURN_EVENTS_MAX));
+    let unread = instance.cancellation.as_ref().map(|it| it.unread as usize);
+    let events_max = unread
+        .filter(|it| *it > 0)
+        .map_or(limits::TURN_EVENTS_MAX, |it| {
+            it.min(limits::TURN_EVENTS_MAX)
+        });
     let (mut bytes, mut has_result) = (0, false);
     let mut hand_out = |message: &InboxMessage| {
         bytes += message.event.len();
-        let is_full =
-            new.len() == limits::TURN_EVENTS_MAX || bytes > limits::WORK_ITEM_BYTES_MAX / 2;
+        let is_full = new.len() == events_max || bytes > limits::WORK_ITEM_BYTES_MAX / 2;
         if is_full && !new.is_empty() {
             return ControlFlow::Break(());
         }

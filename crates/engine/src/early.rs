@@ -75,6 +75,7 @@ pub fn takes_early_turns(instance: &Instance) -> bool {
         && instance.inbox.is_empty()
         && !instance.replay_pending
         && !instance.waits_for_entities()
+        && instance.cancellation.is_none()
         && instance.dialect == Dialect::Portable
         && instance.history.bytes <= limits::INLINE_HISTORY_BYTES_MAX as u64
 }
@@ -99,10 +100,12 @@ pub fn may_reach(command: &Command, key: &InstanceKey, instance: &Instance) -> b
         Command::FireTimers(timers) => timers.iter().any(|it| it.key == *key),
         Command::CreateInstance(create) => is_linked || create.key == *key,
         Command::Terminate { key: named, .. }
+        | Command::Cancel { key: named, .. }
         | Command::ForceTerminate { key: named, .. }
         | Command::Restart { key: named, .. }
         | Command::Rewind { key: named, .. }
         | Command::RewindWith { key: named, .. } => is_linked || named == key,
+        Command::AdvanceCancellation(advance) => is_linked || advance.key == *key,
         Command::EndTerminating(keys) => is_linked || keys.contains(key),
         Command::Send(message) => is_linked || message.target == *key,
         Command::Deliver { messages, .. } => {

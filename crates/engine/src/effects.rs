@@ -122,6 +122,11 @@ pub enum Effect {
         /// When.
         at: Timestamp,
     },
+    /// The instance's cancellation has another phase, or may need the leader's [next step](crate::cancel::next).
+    CancellationChanged {
+        /// The instance.
+        key: InstanceKey,
+    },
     /// A queued or leased turn of the instance has become stale.
     TurnVoided {
         /// The instance.

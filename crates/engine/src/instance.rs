@@ -16,6 +16,7 @@ use bytes::Bytes;
 pub use longhaul_types::Status;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
+use crate::cancel::Cancellation;
 use crate::history::History;
 use crate::lineage::Lineage;
 use crate::lists::{Map, Queue};
@@ -123,6 +124,8 @@ pub struct Instance {
     pub late_events: LateEvents,
     /// The work that a rewound execution has yet to take over; `None` if there is none.
     pub handover: Option<Box<Handover>>,
+    /// Its cancellation, which stays when it has finished; `None` if it has none.
+    pub cancellation: Option<Box<Cancellation>>,
 }
 
 /// Counts of the external events that were waiting when an instance ended, or arrived afterwards.

@@ -13,6 +13,7 @@ pub mod apply;
 pub mod attention;
 pub mod batch;
 pub mod blobs;
+pub mod cancel;
 pub mod cause;
 pub mod client_messages;
 pub mod code_mismatch;

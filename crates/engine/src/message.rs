@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
+use crate::cancel;
 use crate::command::Undo;
 use crate::entity::{Caller, CriticalSection, LockRequest, Operation};
 use crate::instance::{ParentLink, Tags};
@@ -47,6 +48,13 @@ pub enum MessageBody {
         only_child_of: Option<(InstanceId, ExecutionId, u64)>,
         /// Whether it ends without a last turn of its orchestrator.
         at_once: bool,
+    },
+    /// Cancel the target if it is still this child of the sender. Needs [`longhaul_types::Feature::Cancellation`].
+    Cancel {
+        /// The request.
+        request: cancel::Request,
+        /// The child: (parent, execution, number).
+        child_of: (InstanceId, ExecutionId, u64),
     },
     /// The parent was rewound and waits for this child again.
     Rewind(Box<RewindChild>),

@@ -78,6 +78,14 @@ pub fn termination_effect(
         .then(|| terminate::deadline(key, now))
 }
 
+/// Returns an [`Effect::CancellationChanged`] if a cancellation may need the leader's next step.
+#[must_use]
+pub fn cancellation_effect(key: &InstanceKey, instance: &Instance) -> Option<Effect> {
+    instance
+        .needs_cancellation_step()
+        .then(|| Effect::CancellationChanged { key: key.clone() })
+}
+
 fn of_instance(
     tables: &mut dyn Tables,
     key: &InstanceKey,
@@ -90,6 +98,7 @@ fn of_instance(
     effects.extend(dispatch::turn_effect(key, instance, now));
     effects.extend(dispatch::start_effect(key, instance, now));
     effects.extend(termination_effect(key, instance, now));
+    effects.extend(cancellation_effect(key, instance));
     let execution = instance.execution.clone();
     map::visit(tables, key, |seq, activity: &Activity| {
         effects.push(Effect::ActivityReady {

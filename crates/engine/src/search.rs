@@ -222,6 +222,7 @@ impl InstanceSearch {
             custom_status: instance.custom_status.as_deref(),
             input: instance.input.as_deref(),
             last_errors,
+            is_canceled: instance.cancellation.is_some(),
         };
         self.admits_all(&traits) && self.conditions.iter().all(|it| it.holds(&traits))
     }
@@ -287,6 +288,7 @@ struct Traits<'a> {
     custom_status: Option<&'a [u8]>,
     input: Option<&'a [u8]>,
     last_errors: &'a [LastError],
+    is_canceled: bool,
 }
 
 impl<'a> Traits<'a> {
@@ -298,6 +300,7 @@ impl<'a> Traits<'a> {
             ended_at: view.completed_at,
             failure: view.failure.as_deref(),
             name: &view.name,
+            is_canceled: view.cancellation.is_some(),
             version: view.version.as_deref(),
             tags: view.tags.as_deref(),
             parent: view.parent.as_ref(),
@@ -361,6 +364,7 @@ mod tests {
             replay_pending: false,
             late_events: Default::default(),
             handover: None,
+            cancellation: None,
             lineage: None,
             last_response_id: 0,
             dialect: Dialect::default(),

@@ -134,6 +134,7 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         Command::CreateInstance(create) => &create.key,
         Command::CompleteTurn(turn) => &turn.key,
         Command::CompleteBatch(batch) => &batch.key,
+        Command::AdvanceCancellation(advance) => &advance.key,
         Command::Send(message) => &message.target,
         Command::RaiseEvent { key, .. }
         | Command::Suspend { key, .. }
@@ -145,6 +146,7 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::Restart { key, .. }
         | Command::FireEarly { key, .. }
         | Command::ForceTurn { key }
+        | Command::Cancel { key, .. }
         | Command::ForceTerminate { key, .. }
         | Command::SignalEntity { key, .. } => key,
         Command::Remove { .. }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, InstanceId, Timestamp};
 
+use crate::cancel::CancellationView;
 use crate::instance::{Instance, Status, Tags};
 use crate::key::InstanceKey;
 use crate::lineage::Ties;
@@ -44,6 +45,8 @@ pub struct InstanceView {
     pub parent: Option<InstanceId>,
     /// Its relation to other instances; `None` if the view comes from a node of release 0.5.
     pub ties: Option<Ties>,
+    /// Its cancellation, if it has one.
+    pub cancellation: Option<CancellationView>,
 }
 
 impl InstanceView {
@@ -59,8 +62,8 @@ impl InstanceView {
         payloads.into_iter().flatten().map(|it| it.len()).sum()
     }
 
-    /// Returns the view without input and output, for lists of instances. Copies the other payloads, because they are slices that
-    /// would keep the whole record in memory.
+    /// Returns the view without input, output and the reason of a cancellation, for lists of instances. Copies the other payloads,
+    /// because they are slices that would keep the whole record in memory.
     #[must_use]
     pub fn in_short(self) -> Self {
         Self {
@@ -68,6 +71,9 @@ impl InstanceView {
             output: None,
             failure: self.failure.as_deref().map(Bytes::copy_from_slice),
             custom_status: self.custom_status.as_deref().map(Bytes::copy_from_slice),
+            cancellation: self
+                .cancellation
+                .map(|it| CancellationView { reason: None, ..it }),
             ..self
         }
     }
@@ -95,6 +101,7 @@ impl InstanceView {
                 .as_ref()
                 .map(|parent| parent.instance.clone()),
             ties: Some(Ties::of(instance)),
+            cancellation: CancellationView::of(instance),
         }
     }
 }

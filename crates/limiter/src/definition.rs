@@ -40,6 +40,8 @@ pub struct Definition {
     pub timeout: Option<Duration>,
     /// An activity fails if it is lost or abandoned this often in a row.
     pub max_deliveries: Option<u32>,
+    /// Whether its activities run and keep their results when their instance is canceled.
+    pub uncancelable: bool,
     /// Set while none of its work is handed out.
     pub pause: Option<Pause>,
 }

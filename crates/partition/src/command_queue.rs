@@ -186,6 +186,7 @@ fn weight(command: &Command) -> usize {
         Command::CompleteTurn(turn) => 2 * turn.facts.len(),
         Command::FireTimers(timers) => timers.len() * REST,
         Command::FireEarly { timer_ids, .. } => timer_ids.len() * REST,
+        Command::Cancel { request, .. } => request.reason.as_ref().map_or(0, Bytes::len),
         Command::Send(message) => message_weight(message),
         Command::Deliver { messages, .. } => messages.iter().map(message_weight).sum(),
         Command::Rewind { reason, .. }
@@ -210,6 +211,7 @@ fn weight(command: &Command) -> usize {
         | Command::AckOutboxes(_)
         | Command::Restart { .. }
         | Command::ForceTurn { .. }
+        | Command::AdvanceCancellation(_)
         | Command::RaiseFeatureLevel(_)
         | Command::NoteUpload(_)
         | Command::AdvanceHorizon { .. }
@@ -234,6 +236,7 @@ fn message_weight(message: &Message) -> usize {
             ..
         } => failure.len(),
         MessageBody::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
+        MessageBody::Cancel { request, .. } => request.reason.as_ref().map_or(0, Bytes::len),
         MessageBody::Rewind(child) => creation_weight(&child.creation),
         MessageBody::Operation { operation, .. } => operation.event.len(),
         MessageBody::OperationResult { event, .. } => event.len(),

@@ -2,6 +2,7 @@
 //! work.
 
 mod alarms;
+mod cancellations;
 mod index_state;
 mod indexed;
 mod memory;
@@ -100,6 +101,8 @@ pub(crate) struct Due {
     pub(crate) operations: Vec<DueOperation>,
     pub(crate) expired: Vec<InstanceKey>,
     pub(crate) terminating: Vec<InstanceKey>,
+    /// Commands that advance the cancellations of these instances.
+    pub(crate) cancellations: Vec<(Command, InstanceKey)>,
     /// Batches of built-in entities, which still have to be run.
     pub(crate) batches: Vec<Batch>,
 }
@@ -137,6 +140,8 @@ impl Due {
                 .collect();
             commands.push((Command::EndTerminating(self.terminating), again));
         }
+        let cancellations = self.cancellations.into_iter();
+        commands.extend(cancellations.map(|(command, key)| (command, vec![Alarm::Cancel(key)])));
         commands
     }
 }
@@ -221,6 +226,9 @@ impl Leader {
             | Effect::StartArmed { .. }
             | Effect::TerminationArmed { .. }
             | Effect::OperationArmed { .. } => self.run_alarm(tables, effect, notifications)?,
+            Effect::CancellationChanged { key } => {
+                self.follow_cancellation(tables, key, notifications)?
+            }
             Effect::TurnVoided { key } => {
                 self.dispatcher.void_turn(&key);
                 self.symptoms.follow(&key, tables.instance(&key)?);
@@ -300,6 +308,7 @@ impl Leader {
             Effect::OperationArmed { key, seq, due } => {
                 (due, Alarm::Release(DueOperation { key, seq }))
             }
+            Effect::CancellationChanged { key } => (Timestamp::EPOCH, Alarm::Cancel(key)),
             Effect::ExpiryArmed { key, at } => (at, Alarm::Expire(key)),
             Effect::BatchReady { key } => {
                 let batch = tables.entity(&key)?.map_or(0, |it| it.batches);
@@ -464,6 +473,16 @@ impl Leader {
                     Alarm::Terminate(key)
                         if tables.instance(&key)?.is_none_or(|it| !it.is_terminating()) => {}
                     Alarm::Terminate(key) => due.terminating.push(key),
+                    Alarm::Cancel(key) => {
+                        if !self.advance_cancellation(
+                            tables,
+                            (key, now),
+                            &mut due,
+                            notifications,
+                        )? {
+                            left = 0;
+                        }
+                    }
                     Alarm::Run(key, _) => due.batches.extend(take_batch(tables, &key)?),
                     Alarm::Start(key) => self.reconsider(tables, &key, now, notifications)?,
                 }

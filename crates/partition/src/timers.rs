@@ -46,6 +46,8 @@ pub(crate) enum Alarm {
     Terminate(InstanceKey),
     /// The leader runs the batch with this number of a built-in entity.
     Run(InstanceKey, u64),
+    /// The leader looks for the next step of a cancellation.
+    Cancel(InstanceKey),
 }
 
 impl Alarm {
@@ -57,6 +59,7 @@ impl Alarm {
             Self::Release(operation) => (AlarmKind::Release, operation.seq),
             Self::Expire(_) => (AlarmKind::Expire, 0),
             Self::Terminate(_) => (AlarmKind::Terminate, 0),
+            Self::Cancel(_) => (AlarmKind::Cancel, 0),
             Self::Run(_, batch) => (AlarmKind::Run, *batch),
         };
         let key = self.key().clone();
@@ -76,6 +79,7 @@ impl Alarm {
             | Self::Start(key)
             | Self::Expire(key)
             | Self::Terminate(key)
+            | Self::Cancel(key)
             | Self::Run(key, _) => key,
         }
     }

@@ -3,6 +3,7 @@
 
 mod attention;
 pub(crate) mod blobs;
+pub(crate) mod cancellations;
 pub(crate) mod code_mismatches;
 pub(crate) mod complete;
 pub(crate) mod entities;
@@ -139,6 +140,7 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::Wait(it) => of::<instances::Wait>(it),
         Request::Children(it) => of::<instances::Children>(it),
         Request::Inspect(it) => of::<instances::Inspect>(it),
+        Request::PlanCancellation(it) => of::<cancellations::PlanCancellation>(it),
         Request::History(it) => of::<history::History>(it),
         Request::HistorySent(it) => of::<history::HistorySent>(it),
         Request::Entity(it) => of::<entities::Entity>(it),

@@ -27,6 +27,7 @@ fn needs_request_id(command: &Command) -> bool {
         | Command::Suspend { .. }
         | Command::Resume { .. }
         | Command::Terminate { .. }
+        | Command::Cancel { .. }
         | Command::ForceTerminate { .. }
         | Command::Restart { .. }
         | Command::Rewind { .. }
@@ -47,6 +48,7 @@ fn needs_request_id(command: &Command) -> bool {
         // These commands contain the number of a turn, batch or message, by which repetitions are recognised.
         Command::CompleteTurn(_)
         | Command::CompleteActivity { .. }
+        | Command::AdvanceCancellation(_)
         | Command::CompleteBatch(_)
         | Command::Deliver { .. }
         | Command::AckOutbox { .. }

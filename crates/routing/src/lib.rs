@@ -45,6 +45,7 @@ mod tests;
 mod workers;
 
 pub use blobs::{DueTombstones, TombstoneId};
+pub use calls::cancellations::CancelError;
 pub use cleanup::Need;
 pub use completions::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 pub use descendants::TreeObstacle;

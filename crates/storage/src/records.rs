@@ -12,6 +12,7 @@ mod backup_state;
 #[cfg(test)]
 mod bad_input;
 mod blobs;
+mod cancellation;
 pub(crate) mod chunked;
 mod command;
 mod corrupt;
@@ -42,6 +43,7 @@ mod values;
 mod waiting;
 
 pub use blobs::{tombstone, tombstone_to_wire};
+pub use cancellation::{cancellation_view_from_wire, cancellation_view_to_wire};
 pub use command::{
     command_from_wire, command_to_wire, decode_batch, encode_batch, has_large_commands,
 };

@@ -65,6 +65,9 @@ features! {
     AcknowledgedEvents: 9, "drop only the kept events in a rewind",
         "Completed and terminated instances drop external events without an error, and so do failed ones beyond their \
          [limit](../develop/rewinding.md#events-sent-after-the-failure). `--drop-events` needs `--from`.";
+    Cancellation: 9, "cancel instances",
+        "Requests to cancel an instance are rejected, and task queues cannot be uncancelable. A 0.5 node delivers the event \
+         `longhaul.cancel` like any other, and so do all nodes if an orchestration sends it.";
 }
 
 /// The error for a request that needs a feature which not all nodes are known to have.

@@ -19,17 +19,20 @@ pub enum AlarmKind {
     Terminate = 4,
     /// A [built-in entity](longhaul_engine::entity::is_built_in) has a batch for the leader to run. It is due at once.
     Run = 5,
+    /// A cancellation may need the next step of the leader. It is due at once.
+    Cancel = 6,
 }
 
 impl AlarmKind {
     /// All kinds, in the order of their numbers.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Fire,
         Self::Start,
         Self::Release,
         Self::Expire,
         Self::Terminate,
         Self::Run,
+        Self::Cancel,
     ];
 }
 

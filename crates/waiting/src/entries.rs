@@ -201,6 +201,14 @@ fn of_instance<'a>(
         let termination = alarm(key, AlarmKind::Terminate, instance.updated_at, 0);
         entries.push(Entry::Alarm(termination));
     }
+    if instance.needs_cancellation_step() {
+        entries.push(Entry::Alarm(alarm(
+            key,
+            AlarmKind::Cancel,
+            Timestamp::EPOCH,
+            0,
+        )));
+    }
     let timers = without(&instance.timers.inline, other.map(|it| &it.timers.inline));
     entries.extend(
         timers.map(|(number, it)| Entry::Alarm(alarm(key, AlarmKind::Fire, it.fire_at, number))),
@@ -347,5 +355,8 @@ pub fn shows_symptoms(instance: &Instance) -> bool {
     let tail = &instance.history.tail;
     let recent = &tail[tail.len().saturating_sub(RECENT_TURNS)..];
     let is_just_sealed = instance.history.sealed > 0 && recent.len() < RECENT_TURNS;
-    is_suspended(instance) || is_just_sealed || may_need_attention(recent)
+    is_suspended(instance)
+        || instance.cancellation.is_some()
+        || is_just_sealed
+        || may_need_attention(recent)
 }

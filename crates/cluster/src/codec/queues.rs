@@ -85,6 +85,7 @@ fn definition_message(definition: &Definition) -> proto::Queue {
             .timeout
             .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
         max_deliveries: definition.max_deliveries,
+        uncancelable: definition.uncancelable,
         pause: definition.pause.as_ref().map(pause_message),
     }
 }
@@ -114,6 +115,7 @@ fn definition(message: proto::Queue) -> Result<Definition, DecodeFault> {
             .transpose()?,
         timeout: message.timeout_millis.map(Duration::from_millis),
         max_deliveries: message.max_deliveries,
+        uncancelable: message.uncancelable,
         pause: message.pause.map(pause),
     })
 }
@@ -193,6 +195,7 @@ mod tests {
             priority: Some(Priority::FIRST),
             timeout: Some(Duration::from_millis(1_500)),
             max_deliveries: Some(4),
+            uncancelable: true,
             pause: Some(pause.clone()),
         };
         Change {

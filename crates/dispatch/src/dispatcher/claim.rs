@@ -259,7 +259,11 @@ impl Claim<'_> {
         charge: Option<&Charge>,
     ) -> Result<Option<(Lease, Claimed)>, TableFault> {
         let (class, Queued { item, ticket, .. }) = (taken.class, taken.item);
-        if !self.acquire(&item, ticket) {
+        if !self.acquire(&item, ticket)
+            || self
+                .dispatcher
+                .withhold_canceled(self.tables, &item, &class)?
+        {
             return Ok(None);
         }
         let (dispatcher, request) = (&mut *self.dispatcher, self.request);

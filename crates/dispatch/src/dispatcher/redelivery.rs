@@ -249,7 +249,7 @@ impl Dispatcher {
     }
 
     /// Delays an item. The stream `by` may not claim it before the delay ends, but other streams may.
-    fn put_off(
+    pub(super) fn put_off(
         &mut self,
         item: Item,
         class: Class,

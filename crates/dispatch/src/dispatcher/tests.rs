@@ -198,6 +198,7 @@ impl Fixture {
                 Effect::TimerArmed { .. }
                 | Effect::StartArmed { .. }
                 | Effect::TerminationArmed { .. }
+                | Effect::CancellationChanged { .. }
                 | Effect::OperationArmed { .. }
                 | Effect::OperationsFailed { .. }
                 | Effect::ExpiryArmed { .. }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use longhaul_engine::attention::{Flag, Reason};
+use longhaul_engine::cancel;
 use longhaul_types::Timestamp;
 
 /// From when on an instance needs attention.
@@ -32,7 +33,10 @@ impl Thresholds {
         match flag.reason {
             Reason::NoWorker | Reason::IgnoredEvent => flag.since + self.waiting,
             Reason::Hanging => flag.since + self.hanging,
+            Reason::CancelOverdue => flag.since + cancel::OVERDUE,
             Reason::Suspended
+            | Reason::CancelIgnored
+            | Reason::CancelDeferred
             | Reason::Held
             | Reason::Parked
             | Reason::Refused

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use longhaul_types::ExecutionId;
 
 use super::context::Context;
-use super::descendants;
 use super::rewind::renumber;
+use super::{cancel, descendants};
 use crate::effects::Reply;
 use crate::instance::Activity;
 use crate::key::InstanceKey;
@@ -31,6 +31,7 @@ pub(crate) fn complete(
         true => renumber::with_id(&event, activity.task_id),
         false => event,
     };
+    cancel::note_result(context, key, seq)?;
     context.push_result(key, &activity.awaited_by, event)?;
     descendants::settle(context, key)?;
     Ok(Reply::Done)

@@ -18,6 +18,7 @@ use crate::legacy::Legacy;
 use crate::lists::queue;
 use crate::message::{Message, MessageBody};
 use crate::now::Now;
+use crate::outstanding::cancellation_effect;
 use crate::tables::{TableFault, Tables};
 
 pub(crate) struct Context<'a> {
@@ -169,12 +170,16 @@ impl<'a> Context<'a> {
         self.offer_turn(key)
     }
 
-    /// Adds an [`Effect::TurnReady`] if a turn of the instance can be offered to a worker.
+    /// Adds an [`Effect::TurnReady`] if a turn of the instance can be offered to a worker, and asks for the next step of its
+    /// cancellation.
     pub(crate) fn offer_turn(&mut self, key: &InstanceKey) -> Result<(), TableFault> {
         self.touch(key);
         if let Some(instance) = self.tables.instance(key)? {
             self.effects
                 .extend(dispatch::turn_effect(key, instance, self.real));
+            if instance.cancellation.is_some() {
+                self.effects.extend(cancellation_effect(key, instance));
+            }
         }
         Ok(())
     }

@@ -174,6 +174,7 @@ pub(crate) fn insert(
         replay_pending: false,
         late_events: Default::default(),
         handover: None,
+        cancellation: None,
     };
     context
         .effects

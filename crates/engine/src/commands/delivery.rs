@@ -1,9 +1,10 @@
 //! Receives messages from other partitions, and delivers messages to their targets.
 
-use longhaul_types::{ExecutionId, InstanceId, PartitionId};
+use longhaul_types::{ExecutionId, Feature, InstanceId, PartitionId};
 
 use super::context::Context;
-use super::{create, descendants, entity, locks, rewind, terminate};
+use super::{cancel, create, descendants, entity, locks, rewind, terminate};
+use crate::cancel::{Request, reason_in};
 use crate::effects::Reply;
 use crate::entity::{INSTANCE_ENDED, INSTANCE_OPEN, Operation};
 use crate::history::entity_event::{self, OperationText};
@@ -78,9 +79,22 @@ pub(crate) fn deliver(context: &mut Context<'_>, message: Message) -> Result<(),
             rewind::calls::checked(context, &target, *call, is_pending)
         }
         MessageBody::CheckInstance { entity } => check_instance(context, &target, entity),
-        MessageBody::Event(event) => context
-            .push_from_client(&target, InboxKind::Other, event)
-            .map(drop),
+        MessageBody::Event(event) => match reason_in(&event) {
+            // A listener must not get the event while the calls that it would undo are running.
+            Some(reason) if context.has(Feature::Cancellation) => {
+                let request = Request {
+                    reason,
+                    force: false,
+                };
+                cancel::request(context, &target, request).map(drop)
+            }
+            _ => context
+                .push_from_client(&target, InboxKind::Other, event)
+                .map(drop),
+        },
+        MessageBody::Cancel { request, child_of } => {
+            descendants::cancel_child(context, &target, child_of, request)
+        }
         MessageBody::ChildEnded {
             execution,
             seq,

@@ -1,4 +1,4 @@
-//! Keeps the [lineage](crate::lineage) of instances up to date, and passes terminations to detached children.
+//! Keeps the [lineage](crate::lineage) of instances up to date, and passes terminations and cancellations to children.
 //!
 //! A child that finishes without leaving work sends only its result. Otherwise it reports that it is open before it sends the result, and
 //! later that it is closed. Messages between two instances keep their order, so the parent never takes an open child for a closed one.
@@ -12,12 +12,14 @@ use longhaul_types::{ExecutionId, Feature, InstanceId};
 
 use super::context::Context;
 use super::ending::Recursion;
-use super::terminate;
+use super::{cancel, terminate};
+use crate::cancel::Request;
 use crate::instance::{Child, Instance, ParentLink};
 use crate::key::InstanceKey;
 use crate::lineage::{Detached, DetachedState, Lineage, Replaced};
 use crate::lists::map;
 use crate::message::{ChildReport, MessageBody};
+use crate::outstanding::cancellation_effect;
 use crate::tables::TableFault;
 
 /// Identifies a child to its parent: the parent's ID, the execution that the link names, and the child's number.
@@ -120,16 +122,27 @@ pub(crate) fn before_result(
     context: &mut Context<'_>,
     key: &InstanceKey,
 ) -> Result<(), TableFault> {
-    match context.tables.instance(key)?.is_some_and(has_work) {
+    match context
+        .tables
+        .instance(key)?
+        .is_some_and(Instance::has_open_work)
+    {
         true => report(context, key, true),
         false => Ok(()),
     }
 }
 
-/// Tells the parent of a finished instance whether that is still open, if this has changed.
+/// Tells the parent of a finished instance whether that is still open, if this has changed. A cancellation may have waited for the
+/// work that has ended.
 pub(crate) fn settle(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
-    let finished = context.tables.instance(key)?;
-    match finished.filter(|it| it.status.is_terminal()).map(has_work) {
+    let instance = context.tables.instance(key)?;
+    if let Some(canceled) = instance.filter(|it| it.cancellation.is_some()) {
+        context.effects.extend(cancellation_effect(key, canceled));
+    }
+    match instance
+        .filter(|it| it.status.is_terminal())
+        .map(Instance::has_open_work)
+    {
         Some(is_open) => report(context, key, is_open),
         None => Ok(()),
     }
@@ -143,10 +156,6 @@ pub(crate) fn owe_report(context: &mut Context<'_>, key: &InstanceKey) -> Result
         instance.edit_lineage(|it| it.is_reported_open = has_parent);
     }
     Ok(())
-}
-
-fn has_work(instance: &Instance) -> bool {
-    !instance.activities.is_empty() || !instance.children.is_empty() || instance.open_detached() > 0
 }
 
 fn is_reported_open(instance: &Instance) -> bool {
@@ -214,7 +223,12 @@ pub(crate) fn receive(
             map::remove_if::<Child>(context.tables, key, report.seq, |_| true)?;
         }
         let is_open = |state| state != DetachedState::Closed;
-        return close(context, key, (&report.execution, report.seq), is_open);
+        close(context, key, (&report.execution, report.seq), is_open)?;
+        let instance = context.tables.instance(key)?;
+        context
+            .effects
+            .extend(instance.and_then(|it| cancellation_effect(key, it)));
+        return Ok(());
     };
     let mut replaced = instance.lineage.iter().flat_map(|it| &it.replaced);
     let owner = replaced.find(|it| it.seqs.contains(&report.seq));
@@ -302,27 +316,95 @@ pub(crate) fn terminate_detached(
     key: &InstanceKey,
     recursion: &Recursion,
 ) -> Result<(), TableFault> {
+    send_to_detached(context, key, |child| recursion.message(child))
+}
+
+/// Sends a cancellation to all open children of an instance.
+pub(crate) fn cancel_children(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    request: &Request,
+) -> Result<(), TableFault> {
+    let execution = existing(context, key)?.execution.clone();
+    for (seq, child) in map::first::<Child>(context.tables, key, usize::MAX)? {
+        send_cancellation(context, key, (&execution, seq), child.instance, request);
+    }
+    send_to_detached(context, key, |child| cancellation(request, child))
+}
+
+/// Sends a cancellation to the child that has this number in this execution.
+pub(crate) fn send_cancellation(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    (execution, seq): (&ExecutionId, u64),
+    child: InstanceId,
+    request: &Request,
+) {
+    let body = cancellation(request, (key.id.clone(), execution.clone(), seq));
+    context.send(InstanceKey::new(key.hub, child), body);
+}
+
+fn cancellation(request: &Request, child_of: ChildOf) -> MessageBody {
+    MessageBody::Cancel {
+        request: request.clone(),
+        child_of,
+    }
+}
+
+fn send_to_detached(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    message: impl Fn(ChildOf) -> MessageBody,
+) -> Result<(), TableFault> {
     let instance = context.tables.instance(key)?;
     let lineage = instance.and_then(|it| it.lineage.as_deref());
     match lineage.filter(|it| it.open > 0).map(Lineage::own_seqs) {
-        Some(seqs) => terminate_range(context, key, seqs, recursion),
+        Some(seqs) => send_to_range(context, key, seqs, message),
         None => Ok(()),
     }
 }
 
-fn terminate_range(
+fn send_to_range(
     context: &mut Context<'_>,
     key: &InstanceKey,
     seqs: Range<u64>,
-    recursion: &Recursion,
+    message: impl Fn(ChildOf) -> MessageBody,
 ) -> Result<(), TableFault> {
     for (seq, child) in map::range::<Detached>(context.tables, key, seqs)? {
         if child.state != DetachedState::Closed {
-            let body = recursion.message((key.id.clone(), child.execution, seq));
+            let body = message((key.id.clone(), child.execution, seq));
             context.send(InstanceKey::new(key.hub, child.instance), body);
         }
     }
     Ok(())
+}
+
+/// The meaning of the ID to which a parent has sent a message for its child.
+enum Addressee {
+    Child,
+    /// The child was replaced, and has left the open children with these numbers.
+    Replaced(Range<u64>),
+    Gone,
+}
+
+/// Finds the child of a parent under its ID. One that has finished will report when it is closed.
+fn addressee(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    child: &ChildOf,
+) -> Result<Addressee, TableFault> {
+    let instance = context.tables.instance(key)?;
+    let is_child = |it: &&Instance| it.parent.as_ref().is_some_and(|it| child_of(it) == *child);
+    if let Some(instance) = instance.filter(is_child) {
+        if instance.status.is_terminal() {
+            owe_report(context, key)?;
+        }
+        return Ok(Addressee::Child);
+    }
+    let lineage = instance.and_then(|it| it.lineage.as_deref());
+    let mut replaced = lineage.into_iter().flat_map(|it| &it.replaced);
+    let found = replaced.find(|it| child_of(&it.parent) == *child);
+    Ok(found.map_or(Addressee::Gone, |it| Addressee::Replaced(it.seqs.clone())))
 }
 
 /// Applies the termination that a parent has sent to the ID of its child. Another instance with that ID is left alone.
@@ -332,22 +414,29 @@ pub(crate) fn terminate_child(
     child: ChildOf,
     request: terminate::Request,
 ) -> Result<(), TableFault> {
-    let instance = context.tables.instance(key)?;
-    let is_child = |it: &&Instance| it.parent.as_ref().is_some_and(|it| child_of(it) == child);
-    if let Some(instance) = instance.filter(is_child) {
-        if instance.status.is_terminal() {
-            owe_report(context, key)?;
+    match (addressee(context, key, &child)?, request.recursion()) {
+        (Addressee::Child, _) => drop(terminate::request(context, key, request)?),
+        (Addressee::Replaced(seqs), Some(recursion)) => {
+            send_to_range(context, key, seqs, |it| recursion.message(it))?;
         }
-        return terminate::request(context, key, request).map(drop);
+        (Addressee::Replaced(_) | Addressee::Gone, _) => send_closed(context, key, child),
     }
-    let lineage = instance.and_then(|it| it.lineage.as_deref());
-    let mut replaced = lineage.into_iter().flat_map(|it| &it.replaced);
-    let seqs = replaced
-        .find(|it| child_of(&it.parent) == child)
-        .map(|it| it.seqs.clone());
-    match seqs.zip(request.recursion()) {
-        Some((seqs, recursion)) => terminate_range(context, key, seqs, &recursion)?,
-        None => send_closed(context, key, child),
+    Ok(())
+}
+
+/// Does the same for a cancellation.
+pub(crate) fn cancel_child(
+    context: &mut Context<'_>,
+    key: &InstanceKey,
+    child: ChildOf,
+    request: Request,
+) -> Result<(), TableFault> {
+    match addressee(context, key, &child)? {
+        Addressee::Child => drop(cancel::request(context, key, request)?),
+        Addressee::Replaced(seqs) => {
+            send_to_range(context, key, seqs, |it| cancellation(&request, it))?;
+        }
+        Addressee::Gone => send_closed(context, key, child),
     }
     Ok(())
 }

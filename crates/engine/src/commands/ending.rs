@@ -6,6 +6,7 @@ use longhaul_types::{ExecutionId, InstanceId};
 use super::context::Context;
 use super::rewind::late;
 use super::{descendants, locks};
+use crate::cancel;
 use crate::effects::Effect;
 use crate::history::event;
 use crate::instance::{Activity, Child, Status, Timer};
@@ -159,6 +160,12 @@ pub(crate) fn tell_parent(
     let instance = context.tables.instance(key)?;
     let Some(parent) = instance.and_then(|instance| instance.parent.clone()) else {
         return Ok(());
+    };
+    let end = match end {
+        ChildEnd::Failed(cause) if instance.is_some_and(|it| it.cancellation.is_some()) => {
+            ChildEnd::Failed(cancel::events::failure_for_parent(&cause))
+        }
+        other => other,
     };
     descendants::before_result(context, key)?;
     let body = MessageBody::ChildEnded {

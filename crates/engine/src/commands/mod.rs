@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod blobs;
+pub(crate) mod cancel;
 pub(crate) mod context;
 pub(crate) mod create;
 pub(crate) mod delivery;

@@ -117,7 +117,8 @@ fn rewind(
         Err(obstacle) => return Ok(rejection(obstacle, options)),
     };
     super::descendants::before_rewind(context, key, parent)?;
-    let late = take_leftovers(context, key, &events, &cut, options)?;
+    let mut late = take_leftovers(context, key, &events, &cut, options)?;
+    super::cancel::before_rewind(context, key, (&events, &cut.indexes), &mut late)?;
     let events = cut.failures.renumbering.apply(events);
     let mut past = Past::of(&events, cut.indexes);
     past.renumbering = cut.failures.renumbering;

@@ -1,5 +1,6 @@
 //! Suspends and resumes instances.
 
+use super::cancel;
 use super::context::Context;
 use crate::dispatch::will_be_suspended;
 use crate::effects::{Effect, Reply};
@@ -18,12 +19,15 @@ pub(crate) fn suspend(
     switch(context, key, InboxKind::Suspended, event)
 }
 
-/// Resumes an instance. Does nothing if it has ended, or will not be suspended once its inbox is consumed.
+/// Resumes an instance that will be suspended once its inbox is consumed. Of any other, it withdraws an ignored or deferred cancellation.
 pub(crate) fn resume(
     context: &mut Context<'_>,
     key: &InstanceKey,
     reason: Option<&[u8]>,
 ) -> Result<Reply, TableFault> {
+    if cancel::withdraw(context, key)? {
+        return Ok(Reply::Done);
+    }
     let event = event::execution_resumed(context.real, reason);
     switch(context, key, InboxKind::Resumed, event)
 }

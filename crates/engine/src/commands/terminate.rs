@@ -8,6 +8,7 @@ use longhaul_types::{Feature, Timestamp, limits};
 use super::context::Context;
 use super::descendants;
 use super::ending::{self, End, Parent, Recursion};
+use crate::cancel::RetryWatch;
 use crate::effects::{Effect, Reply};
 use crate::history::read::{termination_output, time_of};
 use crate::history::{event, frame};
@@ -53,7 +54,8 @@ impl Request {
 /// Terminates an instance. One that has begun gets an ExecutionTerminated event, upon which its orchestrator ends it, or
 /// else [`end_overdue`] does.
 /// One that has not begun is ended immediately, because there may never be a worker that can run it. A rewound instance
-/// that waits for its locks is ended immediately, too, because it has no turns until it has them.
+/// that waits for its locks is ended immediately, too, because it has no turns until it has them. So is one whose cancellation
+/// holds its messages back.
 ///
 /// If the first turn is leased when the instance is ended immediately, its completion will be stale.
 ///
@@ -84,7 +86,10 @@ pub(crate) fn request(
         }
         return Ok(Reply::Done);
     }
-    if request.at_once || instance.status == Status::Pending || instance.regains_locks() {
+    let cancellation = instance.cancellation.as_ref();
+    let has_no_turn = instance.regains_locks()
+        || cancellation.is_some_and(|it| it.withholds_turns() || it.unread > 0);
+    if request.at_once || instance.status == Status::Pending || has_no_turn {
         end_now(context, key, Some(terminated), &request)?;
         return Ok(Reply::Done);
     }
@@ -237,6 +242,9 @@ pub(crate) fn end_now(
         frame(&mut episode, event);
     }
     instance.turns += 1;
+    if let Some(cancellation) = &mut instance.cancellation {
+        (cancellation.unread, cancellation.retry_watch) = (0, RetryWatch::Off);
+    }
     let run = instance.history.append(
         episode.freeze(),
         events.len() as u64,

@@ -15,7 +15,7 @@ use crate::lists::{map, queue};
 use crate::tables::TableFault;
 
 /// Maximum number of an instance's timers that are searched for action ids. All replicas must use the same number.
-const SEARCHED_MAX: usize = 10_000;
+pub(super) const SEARCHED_MAX: usize = 10_000;
 
 /// Fires due timers that still exist. One that is not due yet by the partition's time is armed again, so that it never
 /// fires early.

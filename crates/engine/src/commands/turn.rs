@@ -7,7 +7,7 @@ use longhaul_types::{ExecutionId, Feature, limits};
 use super::context::Context;
 use super::ending::{self, End, Parent, Recursion};
 use super::rewind::withdrawn;
-use super::{blobs, descendants, locks, removed, terminate, timers};
+use super::{blobs, cancel, descendants, locks, removed, terminate, timers};
 use crate::command::{ActivityDraft, CompleteTurn, Computed, Ending, Outgoing, TimerDraft};
 use crate::early::Digest;
 use crate::effects::{Effect, Reply};
@@ -23,8 +23,12 @@ use crate::trace;
 
 /// Makes a turn of a running instance due, so that a worker replays its history and sends any actions that are missing from it.
 ///
-/// Rejects an instance whose history is written by clients, because these only run a turn that has a new event.
+/// Rejects an instance whose history is written by clients, because these only run a turn that has a new event. An instance that
+/// has ignored its cancellation gets that event again instead.
 pub(crate) fn force(context: &mut Context<'_>, key: &InstanceKey) -> Result<Reply, TableFault> {
+    if cancel::repeat(context, key)? {
+        return Ok(Reply::Done);
+    }
     let Some(instance) = context.tables.instance(key)? else {
         return Ok(Reply::NotFound);
     };
@@ -60,6 +64,15 @@ pub(crate) fn complete(
 
     let (before, custom_status) = (instance.status, instance.custom_status.clone());
     let was_terminating = instance.is_terminating();
+    let reaction = instance
+        .cancellation
+        .as_ref()
+        .map(|_| cancel::Reaction::of(&turn));
+    if let Some(reaction) = reaction
+        && cancel::discard_ignored(context, &turn, reaction)?
+    {
+        return Ok(Reply::Done);
+    }
     let consumed: Vec<InboxMessage> =
         queue::take_front(context.tables, &key, turn.consumed as usize)?;
     let repeated = withdrawn::take_repeated(context, &key, &mut turn)?;
@@ -156,13 +169,16 @@ pub(crate) fn complete(
             let is_termination = is_stopped || status == Status::Terminated;
             let recursion =
                 recursion(status, &consumed, output.as_ref()).filter(|_| is_termination);
-            let end = End {
+            let mut end = End {
                 status,
                 output,
                 failure,
                 parent,
                 is_termination,
             };
+            if reaction.is_some() {
+                cancel::adjust_end(context, &key, &mut end)?;
+            }
             ending::end(context, &key, end, recursion)?;
         }
         Some(Ending::ContinuedAsNew {
@@ -182,6 +198,9 @@ pub(crate) fn complete(
         }
     }
     end_if_terminated(context, &key, &consumed)?;
+    if let Some(reaction) = reaction {
+        cancel::follow_turn(context, &key, reaction)?;
+    }
     lists::spill_awaited(context.tables, &key)?;
     let after = context.tables.instance(&key)?.expect("just changed").status;
     if after != before && !after.is_terminal() {

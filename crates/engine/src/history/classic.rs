@@ -82,10 +82,25 @@ pub fn to_entity(name: &str, input: &[u8]) -> Option<serde_json::Result<ToEntity
 
 /// Returns whether an entity's reply reports a failure.
 pub(crate) fn is_failure(reply: &[u8]) -> bool {
+    failure_type(reply).is_some()
+}
+
+/// Returns the type of the failure in an entity's reply.
+pub(crate) fn failure_type(reply: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Reply {
         #[serde(rename = "exceptionType")]
         exception_type: Option<String>,
     }
-    serde_json::from_slice::<Reply>(reply).is_ok_and(|it| it.exception_type.is_some())
+    serde_json::from_slice::<Reply>(reply).ok()?.exception_type
+}
+
+/// Encodes a reply that reports a failure. Its result is itself JSON.
+pub(crate) fn failure(error_type: &str, message: &str) -> String {
+    let json = |text: &str| serde_json::Value::from(text).to_string();
+    format!(
+        r#"{{"result":{},"exceptionType":{}}}"#,
+        json(&json(message)),
+        json(error_type)
+    )
 }

@@ -190,6 +190,11 @@ pub(crate) fn final_failure(event: &[u8]) -> Option<&[u8]> {
     content(content(event, 4)?, 3)
 }
 
+/// Returns the name of an EventRaised event.
+pub(crate) fn raised_name(event: &[u8]) -> Option<&str> {
+    str::from_utf8(content(content(event, 17)?, 1)?).ok()
+}
+
 /// Returns the input of an EventRaised event.
 pub(crate) fn raised_input(event: &[u8]) -> Option<&[u8]> {
     wrapped(content(event, 17)?, 2)

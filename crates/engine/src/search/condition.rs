@@ -43,6 +43,8 @@ pub enum Condition {
     Created(Span),
     /// It has ended in this span.
     Ended(Span),
+    /// It has a [cancellation](crate::cancel). Needs [`longhaul_types::Feature::Cancellation`].
+    Canceled,
     /// At least one of these conditions holds.
     Any(Vec<Condition>),
     /// This condition does not hold.
@@ -76,6 +78,7 @@ impl Condition {
             | Self::Tag(_)
             | Self::Parent(_)
             | Self::Created(_)
+            | Self::Canceled
             | Self::Ended(_) => false,
         }
     }
@@ -111,6 +114,7 @@ impl Condition {
             Self::Parent(parent) => parent.matches(traits.parent),
             Self::Created(span) => span.contains(traits.created_at),
             Self::Ended(span) => traits.end().is_some_and(|end| span.contains(end)),
+            Self::Canceled => traits.is_canceled,
             Self::Any(conditions) => conditions.iter().any(|it| it.holds(traits)),
             Self::Not(condition) => !condition.holds(traits),
         }

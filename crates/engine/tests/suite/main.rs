@@ -17,6 +17,7 @@ mod batch_responses;
 mod batching;
 mod blobs;
 mod callers;
+mod cancellation;
 mod computed;
 mod creation;
 mod decisions;

@@ -73,9 +73,16 @@ impl AttentionScan {
         hub: Option<HubId>,
         selector: &Selector,
     ) -> Self {
-        let has_symptoms = [Reason::Suspended, Reason::Retrying, Reason::IgnoredEvent]
-            .into_iter()
-            .any(|it| selector.may_admit(it, None));
+        let has_symptoms = [
+            Reason::Suspended,
+            Reason::Retrying,
+            Reason::IgnoredEvent,
+            Reason::CancelIgnored,
+            Reason::CancelDeferred,
+            Reason::CancelOverdue,
+        ]
+        .into_iter()
+        .any(|it| selector.may_admit(it, None));
         let entities = unaccepted.names().filter(|((of, name), reason)| {
             hub.is_none_or(|hub| hub == *of) && selector.may_admit(*reason, Some(name))
         });
@@ -170,8 +177,11 @@ impl AttentionScan {
             .chain(self.flag_of_work(leader, key));
         let is_raised = |flag: &Flag| match self.selector.as_of {
             Some(as_of) => self.thresholds.ends(flag) <= as_of,
-            // The leader keeps an ignored event before it counts.
-            None => flag.reason != Reason::IgnoredEvent || self.thresholds.ends(flag) <= self.now,
+            // The leader keeps these before they count.
+            None => {
+                !matches!(flag.reason, Reason::IgnoredEvent | Reason::CancelOverdue)
+                    || self.thresholds.ends(flag) <= self.now
+            }
         };
         flags.filter(is_raised).min()
     }

@@ -1,5 +1,5 @@
 //! The reasons for attention that the records of instances show: a suspension, a step that keeps failing, an ignored event,
-//! a wait for an entity.
+//! a cancellation, a wait for an entity.
 //!
 //! A commit only glances at the last turns. If they suggest a problem, it marks the instance, and its history is examined later.
 //! Instances for which there is no room are skipped. Their symptoms are read when they are asked for, or when there is room again.
@@ -10,6 +10,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use bytes::Bytes;
 use longhaul_dispatch::Thresholds;
 use longhaul_engine::attention::{Flag, Reason};
+use longhaul_engine::cancel::Phase;
 use longhaul_engine::history::progress::{Progress, may_need_attention};
 use longhaul_engine::history::retries::RUNS_MAX;
 use longhaul_engine::{Dialect, Instance, InstanceKey, ReadBudget, TableFault, Tables};
@@ -187,6 +188,7 @@ impl Symptoms {
         };
         // This dialect gets the results of entities as external events.
         let has_own_events = instance.dialect != Dialect::ClassicFramework;
+        let canceled = cancellation_flag(instance);
         let is_idle = instance.activities.is_empty() && instance.children.is_empty();
         let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
         let mut runs = instance.history.tail.clone();
@@ -210,13 +212,15 @@ impl Symptoms {
                 name: step.call.name,
             })
         });
-        let ignored = progress.ignored_event.filter(|_| has_own_events && is_idle);
+        let ignored = progress
+            .ignored_event
+            .filter(|_| has_own_events && is_idle && canceled.is_none());
         let ignored = ignored.map(|(name, since)| Flag {
             reason: Reason::IgnoredEvent,
             since,
             name,
         });
-        self.set(key, retrying.chain(ignored).min());
+        self.set(key, retrying.chain(ignored).chain(canceled).min());
         Ok(bytes)
     }
 
@@ -234,4 +238,19 @@ impl Symptoms {
             self.flags.insert(key.clone(), flag);
         }
     }
+}
+
+/// Returns the flag of a canceled instance that has not finished.
+fn cancellation_flag(instance: &Instance) -> Option<Flag> {
+    let cancellation = instance.cancellation.as_deref();
+    let cancellation = cancellation.filter(|_| !instance.status.is_terminal())?;
+    Some(Flag {
+        reason: match cancellation.phase {
+            Phase::Ignored => Reason::CancelIgnored,
+            Phase::Deferred => Reason::CancelDeferred,
+            _ => Reason::CancelOverdue,
+        },
+        since: cancellation.requested_at,
+        name: instance.name.clone(),
+    })
 }

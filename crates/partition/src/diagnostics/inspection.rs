@@ -12,6 +12,7 @@ use longhaul_dispatch::{
     BlockedWork, Class, Dispatcher, ItemLocation, ItemStatus, WorkKind, WorkerStreams, report,
 };
 use longhaul_engine::batch::take_batch_up_to;
+use longhaul_engine::cancel::{CancellationView, Plan};
 use longhaul_engine::entity::{Failures, Scheduled};
 use longhaul_engine::instance::{Activity, Child, Hold, InboxKind, InboxMessage, Instance, Timer};
 use longhaul_engine::lists::{map, queue};
@@ -55,6 +56,8 @@ pub struct Inspection {
     pub leftovers: Leftovers,
     /// The external events that a failed instance has kept for a rewind, or dropped.
     pub late_events: LateEvents,
+    /// The cancellation of an instance.
+    pub cancellation: Option<CancellationView>,
     /// The streams to which the leader does not give its queued work, although they accept it.
     pub blocked: Vec<BlockedWork>,
 }
@@ -141,6 +144,20 @@ pub enum Awaited {
 }
 
 impl Diagnostics {
+    /// Returns what a cancellation of an instance would do now; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn plan_cancellation(
+        &self,
+        key: &InstanceKey,
+        force: bool,
+    ) -> Result<Option<Plan>, ReadError> {
+        self.barrier().await?;
+        let plan = self.read_leader(|leader, tables| leader.plan_cancellation(tables, key, force));
+        plan.ok_or_else(|| self.not_leading())
+    }
+
     /// Returns information about an instance or entity, including everything acknowledged before the call. Returns
     /// `None` if it does not exist.
     ///
@@ -361,6 +378,7 @@ impl Here<'_> {
             is_sealed: self.is_sealed,
             leftovers: lists.leftovers.clone(),
             late_events: instance.late_events,
+            cancellation: CancellationView::of(instance),
             blocked: Vec::new(),
         };
         let (name, version) = (instance.name.clone(), instance.version.clone());
@@ -403,6 +421,7 @@ impl Here<'_> {
             is_sealed: self.is_sealed,
             leftovers: Leftovers::default(),
             late_events: LateEvents::default(),
+            cancellation: None,
             blocked: Vec::new(),
         };
         self.with_blocked(key, (WorkKind::Entity, Class::of_entity(key)), inspection)

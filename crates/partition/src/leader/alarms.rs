@@ -11,7 +11,7 @@ use std::time::Duration;
 use longhaul_engine::entity::Scheduled;
 use longhaul_engine::instance::Timer;
 use longhaul_engine::lists::map;
-use longhaul_engine::outstanding::termination_effect;
+use longhaul_engine::outstanding::{cancellation_effect, termination_effect};
 use longhaul_engine::{Effect, Entity, InstanceKey, Now, ReadBudget, TableFault, Tables, dispatch};
 use longhaul_types::Timestamp;
 use longhaul_waiting::{Alarm as Row, AlarmChange, AlarmKind};
@@ -187,6 +187,9 @@ pub(super) fn stored_alarm(
     Ok(match kind {
         AlarmKind::Start => open.and_then(|it| dispatch::start_effect(&key, it, Timestamp::MIN)),
         AlarmKind::Terminate => open.and_then(|it| termination_effect(&key, it, now.real())),
+        AlarmKind::Cancel => tables
+            .instance(&key)?
+            .and_then(|it| cancellation_effect(&key, it)),
         AlarmKind::Fire => {
             let execution = open.map(|it| it.execution.clone());
             let timer = map::get::<Timer>(tables, &key, seq)?;

@@ -46,9 +46,9 @@ impl Leader {
                 !entity.is_some_and(|it| entity_needs(it, at, alarm))
             });
         } else {
-            let open = tables.instance(key)?.filter(|it| !it.status.is_terminal());
+            let instance = tables.instance(key)?;
             self.timers.drop_stale(key, |at, alarm| {
-                !open.is_some_and(|it| instance_needs(it, at, alarm))
+                !instance.is_some_and(|it| instance_needs(it, at, alarm))
             });
         }
         Ok(())
@@ -57,6 +57,8 @@ impl Leader {
 
 fn instance_needs(instance: &Instance, at: Timestamp, alarm: &Alarm) -> bool {
     match alarm {
+        Alarm::Cancel(_) => instance.needs_cancellation_step(),
+        _ if instance.status.is_terminal() => false,
         Alarm::Fire(timer, _) => timer.execution == instance.execution,
         Alarm::Start(_) => instance.scheduled_start == Some(at),
         Alarm::Terminate(_) | Alarm::Release(_) | Alarm::Expire(_) | Alarm::Run(..) => true,
@@ -69,6 +71,6 @@ fn entity_needs(entity: &Entity, at: Timestamp, alarm: &Alarm) -> bool {
         Alarm::Run(_, batch) => *batch == entity.batches,
         // An expiry that moves is armed again. One before 1970 has failed, and is being repeated.
         Alarm::Expire(_) => at < Timestamp::EPOCH || entity.expires_at().is_some_and(|it| it <= at),
-        Alarm::Fire(..) | Alarm::Start(_) | Alarm::Terminate(_) => true,
+        Alarm::Fire(..) | Alarm::Start(_) | Alarm::Terminate(_) | Alarm::Cancel(_) => true,
     }
 }

@@ -118,6 +118,7 @@ fn effect_numbers(effect: &Effect) -> Option<[u64; 3]> {
         Effect::BatchVoided { .. } => [109, 0, 0],
         Effect::OperationArmed { seq, due, .. } => [110, *seq, nanos(*due)],
         Effect::ExpiryArmed { at, .. } => [111, nanos(*at), 0],
+        Effect::CancellationChanged { .. } => [113, 0, 0],
         Effect::OutboxGrew { target } => [112, u64::from(target.0), 0],
     })
 }

@@ -1,6 +1,7 @@
 //! Tests of leases and completions on a whole node, with a log that can be stalled.
 
 mod backlog;
+mod cancellations;
 mod clocks;
 mod cron;
 mod early_turns;

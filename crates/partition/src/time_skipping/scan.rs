@@ -187,7 +187,13 @@ impl Reader<'_> {
             self.block(Obstacle::WorkerClock);
             return Ok(());
         }
-        if turn_ready(instance, self.real) {
+        let is_withheld = instance
+            .cancellation
+            .as_ref()
+            .is_some_and(|it| it.withholds_turns());
+        let awaits_leader =
+            is_withheld && instance.activities.is_empty() && instance.needs_cancellation_step();
+        if turn_ready(instance, self.real) || awaits_leader {
             self.block(Obstacle::Turn(key.id.clone()));
         }
         if let Some((_, activity)) = map::first::<Activity>(tables, key, 1)?.pop() {

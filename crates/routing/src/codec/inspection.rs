@@ -8,8 +8,8 @@ use longhaul_engine::rewind::Leftovers;
 use longhaul_partition::{Awaited, Inspection, NextOperation, Recorded};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_storage::records::{
-    failures_from_wire, failures_to_wire, late_events_from_wire, late_events_to_wire,
-    rewinds_from_wire, rewinds_to_wire,
+    cancellation_view_from_wire, cancellation_view_to_wire, failures_from_wire, failures_to_wire,
+    late_events_from_wire, late_events_to_wire, rewinds_from_wire, rewinds_to_wire,
 };
 use longhaul_types::NodeId;
 use wire::awaited::{self as a, What};
@@ -59,6 +59,7 @@ pub(crate) fn to_wire(inspection: Inspection) -> wire::Inspection {
         running_activities: leftovers.running_activities,
         never_ran: leftovers.never_ran,
         late_event_names: leftovers.event_names.into_iter().collect(),
+        cancellation: inspection.cancellation.map(cancellation_view_to_wire),
         late_events: late_events_to_wire(inspection.late_events),
         blocked: inspection.blocked.iter().map(blocked_to_wire).collect(),
         execution_id: record.execution.as_ref().map(execution_to_wire),
@@ -114,6 +115,10 @@ pub(crate) fn from_wire(inspection: wire::Inspection) -> Result<Inspection, Malf
             never_ran: inspection.never_ran,
             event_names: inspection.late_event_names.into_iter().collect(),
         },
+        cancellation: inspection
+            .cancellation
+            .map(cancellation_view_from_wire)
+            .transpose()?,
         late_events: late_events_from_wire(inspection.late_events),
         blocked: inspection.blocked.iter().filter_map(blocked).collect(),
     })

@@ -109,6 +109,7 @@ fn condition_to_wire(condition: &Condition) -> wire::WantedCondition {
         Condition::Parent(Parent::Is(parent)) => Test::ParentId(id_to_wire(parent)),
         Condition::Created(span) => Test::Created(span_to_wire(*span)),
         Condition::Ended(span) => Test::Ended(span_to_wire(*span)),
+        Condition::Canceled => Test::Canceled(w::Nothing {}),
         Condition::Any(any) => Test::AnyOf(c::AnyOf {
             conditions: any.iter().map(condition_to_wire).collect(),
         }),
@@ -145,6 +146,7 @@ fn condition(encoded: wire::WantedCondition) -> Result<Condition, Malformed> {
         Test::ParentId(parent) => Condition::Parent(Parent::Is(id(&parent)?)),
         Test::Created(created) => Condition::Created(span(Some(created))?),
         Test::Ended(ended) => Condition::Ended(span(Some(ended))?),
+        Test::Canceled(_) => Condition::Canceled,
         Test::AnyOf(any) => Condition::Any(conditions(any.conditions)?),
         Test::Negated(negated) => Condition::Not(Box::new(condition(*negated)?)),
     })

@@ -151,6 +151,7 @@ fn any_view() -> impl Strategy<Value = InstanceView> {
         custom_status: what.3,
         tags: rest.1.map(Arc::new),
         parent: rest.2,
+        cancellation: rest.3.as_ref().and_then(|it| cancellation(it.activities)),
         ties: rest.3,
     })
 }
@@ -527,4 +528,16 @@ fn missing_and_invalid_fields_are_rejected() {
         decode_response::<Count>(Bytes::new()),
         Err(Malformed::Missing("outcome"))
     );
+}
+
+/// Returns a cancellation, or none, depending on a random number.
+fn cancellation(number: u64) -> Option<longhaul_engine::cancel::CancellationView> {
+    use longhaul_engine::cancel::{CancellationView, Phase};
+    let phases = [Phase::Stopping, Phase::Ignored, Phase::Finished];
+    Some(CancellationView {
+        requested_at: longhaul_types::Timestamp::EPOCH,
+        reason: number.is_multiple_of(3).then(|| number.to_string().into()),
+        caller: number.is_multiple_of(5).then(|| "ada".into()),
+        phase: *phases.get((number % 4) as usize)?,
+    })
 }

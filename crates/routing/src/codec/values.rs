@@ -7,6 +7,7 @@ use longhaul_engine::query::{EntityView, Span, StatusSet, TimePosition};
 use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_proto::routing::v1 as wire;
 use longhaul_proto::storage::v1 as stored;
+use longhaul_storage::records::{cancellation_view_from_wire, cancellation_view_to_wire};
 use longhaul_types::{ExecutionId, HubId, InstanceId, Timestamp};
 
 use super::{Malformed, lineage};
@@ -138,6 +139,7 @@ pub(crate) fn instance_to_wire(view: InstanceView) -> wire::Instance {
             values: Arc::unwrap_or_clone(tags),
         }),
         parent: view.parent.as_ref().map(id_to_wire),
+        cancellation: view.cancellation.map(cancellation_view_to_wire),
         ties: view
             .ties
             .map(|it| lineage::ties_to_wire(&it, &view.execution)),
@@ -151,6 +153,10 @@ pub(crate) fn instance(instance: wire::Instance) -> Result<InstanceView, Malform
         key: key(instance.key)?,
         name: shared(&instance.name, "name")?,
         version: version.map(|it| shared(it, "version")).transpose()?,
+        cancellation: instance
+            .cancellation
+            .map(cancellation_view_from_wire)
+            .transpose()?,
         ties: instance
             .ties
             .map(|it| lineage::ties(it, &execution))

@@ -42,6 +42,8 @@ pub enum Hazard {
     IdTaken(InstanceId),
     /// This descendant was terminated, and would start over and repeat its steps.
     Terminated(InstanceId),
+    /// The instance was canceled, so its compensation may have undone its steps.
+    Canceled(InstanceId),
 }
 
 impl Hazard {
@@ -54,6 +56,7 @@ impl Hazard {
             | Self::CompensatedAndHandled(id, _)
             | Self::CompensatedAbove(id, _)
             | Self::IdTaken(id)
+            | Self::Canceled(id)
             | Self::Terminated(id) => id,
         }
     }
@@ -72,6 +75,9 @@ impl Router {
         preview: &RewindPreview,
         (options, compensations): (&RewindOptions, Compensations),
     ) -> Result<Option<Hazard>, ReadError> {
+        if view.cancellation.is_some() && options.from.is_none() {
+            return Ok(Some(Hazard::Canceled(view.key.id)));
+        }
         let (hub, mut above, mut own) = (view.key.hub, None, None);
         if view.status == Status::Failed && options.from.is_none() {
             let ignored = Compensation::ignored_by(&preview.subject, &preview.plan);
@@ -197,6 +203,13 @@ impl fmt::Display for Hazard {
                     out,
                     "the sub-orchestration {id} was replaced by an unrelated instance, so it would repeat its successful steps and \
                      delete that instance; do the remaining steps in a new orchestration, or add --only-failed to accept this"
+                );
+            }
+            Self::Canceled(_) => {
+                return write!(
+                    out,
+                    "{id} was canceled, so its cleanup may have undone earlier steps; add --from with the first step that must run \
+                     again, or restart the orchestration"
                 );
             }
             Self::Terminated(_) => {

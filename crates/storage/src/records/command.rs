@@ -20,7 +20,9 @@ use super::values::{
     execution, execution_to_wire, key, key_to_wire, optional_timestamp, partition_id, required,
     status, text, text_to_wire, timestamp, timestamp_to_wire,
 };
-use super::{Corrupt, blobs, creation, entity, envelope, message, partition, rewinding, turn};
+use super::{
+    Corrupt, blobs, cancellation, creation, entity, envelope, message, partition, rewinding, turn,
+};
 
 /// The number of the field [`wire::Batch::commands`].
 const COMMANDS_FIELD: u32 = 4;
@@ -177,6 +179,13 @@ pub fn command_to_wire(command: &Command) -> wire::Command {
         Command::FireTimers(due) => Body::FireTimers(c::FireTimers {
             timers: due.iter().map(due_timer_to_wire).collect(),
         }),
+        Command::Cancel { key, request } => Body::Cancel(c::Cancel {
+            key: Some(key_to_wire(key)),
+            request: Some(cancellation::request_to_wire(request)),
+        }),
+        Command::AdvanceCancellation(advance) => {
+            Body::AdvanceCancellation(cancellation::advance_to_wire(advance))
+        }
         Command::ForceTurn { key } => Body::ForceTurn(key_to_wire(key)),
         Command::FireEarly {
             key,
@@ -316,6 +325,13 @@ pub fn command_from_wire(command: wire::Command) -> Result<Command, Corrupt> {
         Body::FireTimers(fire) => {
             let timers = fire.timers.into_iter().map(due_timer);
             Command::FireTimers(timers.collect::<Result<_, _>>()?)
+        }
+        Body::Cancel(cancel) => Command::Cancel {
+            key: key(cancel.key)?,
+            request: cancellation::request(cancel.request)?,
+        },
+        Body::AdvanceCancellation(advance) => {
+            Command::AdvanceCancellation(cancellation::advance(advance)?)
         }
         Body::ForceTurn(target) => Command::ForceTurn {
             key: key(Some(target))?,

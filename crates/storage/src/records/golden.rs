@@ -71,6 +71,7 @@ fn records_keep_their_bytes() {
         ("instance-late-events", samples::instance_with_late_events()),
         ("instance-computed", samples::computed_instance()),
         ("instance-lineage", samples::instance_with_lineage()),
+        ("instance-canceled", samples::cancellation::instance()),
         ("instance-handover", samples::instance_with_handover()),
     ] {
         let record = encoded(|out| put_instance(&instance, out));
@@ -153,6 +154,7 @@ fn commands_keep_their_bytes() {
     let mut commands = samples::commands();
     commands.extend(samples::management_commands());
     commands.extend(samples::entity_commands());
+    commands.extend(samples::cancellation::commands());
     commands.extend(samples::computed_commands());
     for (name, command) in commands {
         let batch = samples::batch_of(vec![command]);

@@ -16,7 +16,7 @@ use super::values::{
     optional_timestamp, out_of_range, parent, parent_to_wire, required, status, tags, tags_to_wire,
     text, text_to_wire, timestamp, timestamp_to_wire,
 };
-use super::{Corrupt, envelope, lineage, list};
+use super::{Corrupt, cancellation, envelope, lineage, list};
 
 /// Appends the record of `instance`.
 pub fn put_instance(instance: &Instance, out: &mut impl BufMut) {
@@ -82,6 +82,7 @@ fn to_wire(instance: &Instance) -> wire::Instance {
         answered: instance.last_response_id,
         dialect: dialect_to_wire(instance.dialect).into(),
         handover: instance.handover.as_deref().map(handover_to_wire),
+        cancellation: instance.cancellation.as_deref().map(cancellation::to_wire),
         spilled_inbox: list::spilled_to_wire(&instance.inbox),
         spilled_activities: instance.activities.spilled,
         spilled_timers: instance.timers.spilled,
@@ -156,6 +157,10 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         last_response_id: instance.answered,
         dialect: dialect(instance.dialect)?,
         handover: instance.handover.map(handover).transpose()?,
+        cancellation: instance
+            .cancellation
+            .map(cancellation::from_wire)
+            .transpose()?,
     })
 }
 

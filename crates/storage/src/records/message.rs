@@ -12,7 +12,7 @@ use super::values::{
     execution, execution_to_wire, instance_id, instance_id_to_wire, key, key_to_wire,
     optional_timestamp, required, text, text_to_wire, timestamp_to_wire,
 };
-use super::{Corrupt, creation, entity, envelope, lineage};
+use super::{Corrupt, cancellation, creation, entity, envelope, lineage};
 
 /// Appends the record of `message`.
 pub fn put_message(message: &Message, out: &mut impl BufMut) {
@@ -96,6 +96,17 @@ pub(super) fn to_wire(message: &Message) -> wire::Message {
             execution_id: execution_to_wire(execution),
             encoded_event: event.clone(),
         }),
+        MessageBody::Cancel {
+            request,
+            child_of: (parent, execution, seq),
+        } => Body::Cancel(m::Cancel {
+            request: Some(cancellation::request_to_wire(request)),
+            child_of: Some(ChildOf {
+                parent_id: instance_id_to_wire(parent),
+                execution_id: execution_to_wire(execution),
+                seq: *seq,
+            }),
+        }),
         MessageBody::LockGranted(section) => Body::LockGranted(entity::section_to_wire(section)),
         MessageBody::CheckInstance { entity } => Body::CheckInstance(instance_id_to_wire(entity)),
         MessageBody::CheckCall(call) => Body::CheckCall(call_to_wire(call)),
@@ -128,6 +139,10 @@ pub(super) fn from_wire(message: wire::Message) -> Result<Message, Corrupt> {
             recurse: terminate.recurse,
             at_once: terminate.at_once,
             only_child_of: terminate.only_child_of.map(child_of).transpose()?,
+        },
+        Body::Cancel(cancel) => MessageBody::Cancel {
+            request: cancellation::request(cancel.request)?,
+            child_of: child_of(required(cancel.child_of, "child")?)?,
         },
         Body::Rewind(child) => rewind(child, Undo::EveryFailure)?,
         Body::RewindUnhandled(child) => rewind(child, Undo::UnhandledFailures)?,

@@ -1,5 +1,6 @@
 //! Samples of each record and command with every field set. Their encodings are in `testdata/`.
 
+pub(super) mod cancellation;
 mod commands;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -187,6 +188,7 @@ pub(crate) fn instance() -> Instance {
         replay_pending: false,
         late_events: Default::default(),
         handover: None,
+        cancellation: None,
         lineage: None,
         last_response_id: 0,
         dialect: Dialect::Portable,
@@ -317,6 +319,7 @@ pub(crate) fn instance_with_handover() -> Instance {
     };
     Instance {
         handover: Some(Box::new(handover)),
+        cancellation: None,
         ..plain_instance()
     }
 }
@@ -369,6 +372,7 @@ pub(crate) fn plain_instance() -> Instance {
         replay_pending: false,
         late_events: Default::default(),
         handover: None,
+        cancellation: None,
         lineage: None,
         last_response_id: 0,
         dialect: Dialect::Portable,

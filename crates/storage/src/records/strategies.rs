@@ -1,5 +1,6 @@
 //! Strategies for property tests, which generate values of each recorded type.
 
+mod cancellation;
 mod commands;
 mod lineage;
 
@@ -273,7 +274,8 @@ prop_compose! {
         inbox in queue_of(any_inbox_message()),
         activities in map_of(any_activity()),
         timers in map_of(any_timer()),
-        (children, lineage) in (map_of(any_child()), option::of(lineage::any_lineage())),
+        (children, lineage, cancellation) in
+            (map_of(any_child()), option::of(lineage::any_lineage()), option::of(cancellation::any_cancellation())),
         (locks, handover) in (btree_map(any_text(), any_locks(), 0..3), option::of(any_handover())),
         (history, rewinds, rewound, replay_pending) in
             (any_history(), option::of(any_rewinds()), any::<bool>(), any::<bool>()),
@@ -284,7 +286,7 @@ prop_compose! {
             completed_at, scheduled_start, turn_started_at, input, output, failure, custom_status,
             custom_status_inherited, tags, parent, parent_trace, trace, request_fingerprint,
             inbox, activities, timers, children, locks, history, rewinds, rewound, replay_pending,
-            last_response_id, dialect, handover, lineage,
+            last_response_id, dialect, handover, lineage, cancellation,
             late_events: longhaul_engine::LateEvents { kept, bytes, dropped },
         }
     }
@@ -492,6 +494,16 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
             .prop_map(|(execution, event)| MessageBody::OperationResult { execution, event }),
         any_section().prop_map(MessageBody::LockGranted),
         lineage::any_report().prop_map(MessageBody::ChildReport),
+        (
+            cancellation::any_request(),
+            any_instance_key(),
+            any_execution(),
+            any::<u64>()
+        )
+            .prop_map(|(request, key, execution, seq)| MessageBody::Cancel {
+                request,
+                child_of: (key.id, execution, seq)
+            }),
         any_instance_key().prop_map(|key| MessageBody::CheckInstance { entity: key.id }),
         (any_checked_call(), any::<Option<bool>>()).prop_map(|(call, reply)| match reply {
             None => MessageBody::CheckCall(call),

@@ -29,16 +29,16 @@ pub enum WorkKind {
 
 /// The content of an action, without its action id. Equal actions have the same effect.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Action {
-    pub(super) kind: WorkKind,
+pub(crate) struct Action {
+    pub(crate) kind: WorkKind,
     /// Name of the activity, orchestration, operation or event.
-    pub(super) name: Arc<str>,
-    pub(super) version: Option<Arc<str>>,
+    pub(crate) name: Arc<str>,
+    pub(crate) version: Option<Arc<str>>,
     /// Id of the child, entity or receiver.
-    pub(super) target: Option<String>,
-    pub(super) input: Option<Bytes>,
+    pub(crate) target: Option<String>,
+    pub(crate) input: Option<Bytes>,
     /// Only calls have one.
-    request_id: Option<Arc<str>>,
+    pub(crate) request_id: Option<Arc<str>>,
     due: Option<Due>,
 }
 
@@ -52,18 +52,18 @@ enum Due {
 
 /// An action in a history.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) index: usize,
-    pub(super) id: i32,
-    pub(super) action: Action,
-    pub(super) end: Option<End>,
+pub(crate) struct Entry {
+    pub(crate) index: usize,
+    pub(crate) id: i32,
+    pub(crate) action: Action,
+    pub(crate) end: Option<End>,
 }
 
 /// The result of an action in a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct End {
-    pub(super) index: usize,
-    pub(super) has_failed: bool,
+pub(crate) struct End {
+    pub(crate) index: usize,
+    pub(crate) has_failed: bool,
 }
 
 impl Action {
@@ -176,7 +176,7 @@ pub(super) fn key_of_success(event: &Bytes) -> Option<ResultKey> {
 }
 
 /// Returns the actions of a history, in order.
-pub(super) fn entries(events: &[Bytes]) -> Vec<Entry> {
+pub(crate) fn entries(events: &[Bytes]) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     // A result belongs to the last open action with its key, because retries may reuse an id.
     let mut open = BTreeMap::<ResultKey, Vec<usize>>::new();

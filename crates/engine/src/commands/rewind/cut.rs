@@ -21,6 +21,7 @@ use super::failures::{self, Undone};
 use super::steps::{StepOutcome, steps};
 use super::withdrawn;
 use crate::FeatureLevel;
+use crate::cancel::events::{is_canceled, is_notice};
 use crate::history::classic::{ToEntity, to_entity};
 use crate::history::read::{Stored, id_of, is_termination, open_suspensions, read};
 use crate::history::steps::is_step;
@@ -122,6 +123,10 @@ impl Cut {
             if !start.is_failed_call {
                 last_turn.retain(|it| !cut.later.contains(it) && *it != start.request);
             }
+            if level.has(Feature::Cancellation) {
+                cut.indexes
+                    .extend(cancellation_after(events, start.request));
+            }
             if from.is_some_and(|it| it.drop_events) {
                 cut.dropped_events = cut.events_after(events, start.request);
                 cut.indexes.extend(&cut.dropped_events);
@@ -208,6 +213,16 @@ fn steps_after_end(events: &[Bytes]) -> Vec<usize> {
     let steps = last_turn.iter().filter(|(_, it)| is_step(it));
     let indexes = steps.map(|(index, _)| *index);
     indexes.filter(|it| id_of(&events[*it]) > end).collect()
+}
+
+/// Returns the indexes of the events of a cancellation after the index `request`, and of the failures of the activities that it has
+/// canceled. They would cancel the new execution, too.
+fn cancellation_after(events: &[Bytes], request: usize) -> impl Iterator<Item = usize> {
+    let later = (request..events.len()).skip_while(|it| !is_notice(&events[*it]));
+    later.filter(|it| {
+        let event = &events[*it];
+        is_notice(event) || (matches!(read(event), Stored::TaskFailed(_)) && is_canceled(event))
+    })
 }
 
 /// Returns the name of the activity or child that an event begins.

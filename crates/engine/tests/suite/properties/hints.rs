@@ -81,7 +81,9 @@ impl Hints {
             Effect::StartArmed { key, at } => drop(self.starts.insert(key, at)),
             Effect::TurnVoided { key } => drop(self.turns.remove(&key)),
             Effect::ActivitiesVoided { key } => self.activities.retain(|(it, _), _| *it != key),
-            Effect::StatusChanged { .. } | Effect::OperationsFailed { .. } => {}
+            Effect::StatusChanged { .. }
+            | Effect::CancellationChanged { .. }
+            | Effect::OperationsFailed { .. } => {}
             Effect::TerminationArmed { key, .. } => _ = self.terminations.insert(key),
             Effect::BatchReady { key } => _ = self.batches.insert(key),
             Effect::BatchVoided { key } => _ = self.batches.remove(&key),
@@ -124,6 +126,7 @@ impl Hints {
                 Effect::OutboxGrew { target } => self.outboxes.contains(target),
                 Effect::BatchVoided { .. }
                 | Effect::OperationsFailed { .. }
+                | Effect::CancellationChanged { .. }
                 | Effect::TurnVoided { .. }
                 | Effect::ActivitiesVoided { .. }
                 | Effect::StatusChanged { .. } => panic!("not outstanding work: {effect:?}"),

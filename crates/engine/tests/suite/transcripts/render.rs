@@ -60,6 +60,7 @@ pub(crate) fn effect(effect: &Effect) -> String {
             format!("timer-armed {} {execution} {seq} due={due}", key.id)
         }
         Effect::StartArmed { key, at } => format!("start-armed {} {}", key.id, time_text(*at)),
+        Effect::CancellationChanged { key } => format!("cancellation-changed {}", key.id),
         Effect::TurnVoided { key } => format!("turn-voided {}", key.id),
         Effect::ActivitiesVoided { key } => format!("activities-voided {}", key.id),
         Effect::StatusChanged { key } => format!("status-changed {}", key.id),
@@ -146,6 +147,7 @@ pub(crate) fn message(message: &Message) -> String {
             format!("answer to {execution}: {}", event_text(&decode(event)))
         }
         MessageBody::LockGranted(section) => format!("granted {}", self::section(section)),
+        MessageBody::Cancel { request, .. } => format!("cancel force={}", request.force),
         MessageBody::CheckInstance { entity } => format!("check for {entity}"),
         MessageBody::CheckCall(call) => format!("check {}", operation(&call.operation)),
         MessageBody::CallChecked { call, is_pending } => {

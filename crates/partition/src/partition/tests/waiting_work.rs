@@ -24,7 +24,7 @@ fn config() -> Config {
     }
 }
 
-async fn pass(time: Duration) {
+pub(super) async fn pass(time: Duration) {
     // tidy: the clock is paused
     tokio::time::sleep(time).await;
 }
@@ -47,7 +47,7 @@ async fn create_many(node: &Node, count: usize) {
 }
 
 /// Returns the numbers of the work items and of the alarms in memory.
-fn in_memory(node: &Node) -> (usize, usize) {
+pub(super) fn in_memory(node: &Node) -> (usize, usize) {
     let counts = node.partition().shared.with_leader(|leader, _, _| {
         let delayed = report::backlog(&leader.dispatcher, None)
             .into_iter()
@@ -70,7 +70,7 @@ pub(super) fn elect_again(node: &Node) {
 }
 
 /// Completes the next turn, and returns its instance and the number of its new events.
-async fn complete_next_turn(
+pub(super) async fn complete_next_turn(
     node: &Node,
     stream: &mut WorkerStream,
     actions: Vec<Action>,
@@ -104,7 +104,7 @@ async fn complete_next(node: &Node, stream: &mut WorkerStream) -> String {
     complete_next_turn(node, stream, vec![complete]).await.0
 }
 
-async fn define(node: &Node, definition: Definition) {
+pub(super) async fn define(node: &Node, definition: Definition) {
     let (task_queues, queues) = (
         node.partitions.task_queues(),
         [("default".into(), Some(definition))],
@@ -121,7 +121,7 @@ async fn define(node: &Node, definition: Definition) {
         .expect("it leads");
 }
 
-async fn attention(node: &Node, reason: Reason) -> (u64, bool, usize) {
+pub(super) async fn attention(node: &Node, reason: Reason) -> (u64, bool, usize) {
     let wanted = InstanceSearch {
         attention: Selector {
             terms: vec![Term {

@@ -42,6 +42,7 @@ fn any_condition() -> impl Strategy<Value = Condition> {
         cause.prop_map(Condition::Cause),
         longer,
         any_text().prop_map(Condition::Custom),
+        Just(Condition::Canceled),
         any_text().prop_map(Condition::Input),
         any_text().prop_map(Condition::Error),
         any_text().prop_map(Condition::LastError),
@@ -298,6 +299,7 @@ pub(super) fn any_inspection() -> impl Strategy<Value = Inspection> {
                 event_names: late.0.iter().map(|it| (it.to_string(), 2)).collect(),
                 late_activities: late.0,
             },
+            cancellation: super::cancellation(late.1.0),
             late_events: longhaul_engine::LateEvents {
                 kept: late.1.0,
                 bytes: late.1.1,

@@ -351,6 +351,9 @@ fn any_lifecycle_command() -> impl Strategy<Value = Command> {
             }
         ),
         any_instance_key().prop_map(|key| Command::ForceTurn { key }),
+        (any_instance_key(), super::cancellation::any_request())
+            .prop_map(|(key, request)| Command::Cancel { key, request }),
+        super::cancellation::any_advance().prop_map(Command::AdvanceCancellation),
         super::any_map().prop_map(Command::Route),
         (any::<u32>(), super::any_timestamp())
             .prop_map(|(era, to)| Command::AdvanceHorizon { era, to }),

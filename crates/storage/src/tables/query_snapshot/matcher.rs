@@ -134,6 +134,7 @@ fn needs_payloads(condition: &Condition) -> bool {
         | Condition::Tag(_)
         | Condition::Parent(_)
         | Condition::Created(_)
+        | Condition::Canceled
         | Condition::Ended(_) => false,
     }
 }
