@@ -174,6 +174,10 @@ pub(super) fn attention(groups: &[AttentionGroup]) -> Vec<wire::Finding> {
             AttentionReason::Retrying => (Severity::Warning, FindingKind::InstancesRetrying),
             AttentionReason::Hanging => (Severity::Note, FindingKind::InstancesHanging),
             AttentionReason::IgnoredEvent => (Severity::Note, FindingKind::EventsIgnored),
+            AttentionReason::CancelIgnored | AttentionReason::CancelOverdue => {
+                (Severity::Warning, FindingKind::CancellationsStuck)
+            }
+            AttentionReason::CancelDeferred => (Severity::Note, FindingKind::CancellationsStuck),
             AttentionReason::Suspended
             | AttentionReason::Held
             | AttentionReason::Parked

@@ -2,13 +2,17 @@
 //! jobs use the same rules.
 
 use longhaul_engine::InstanceView;
+use longhaul_engine::cancel::Phase;
 use longhaul_http_types::{ActionPermit, Actions, BatchAction, ErrorCode, Status};
 use longhaul_partition::Inspection;
 use longhaul_types::Feature;
 
 use crate::api_error::ApiError;
+use crate::cancellation;
 use crate::render;
 use crate::state::ApiState;
+
+pub(crate) const ALREADY_CANCELED: &str = "it has already been canceled";
 
 /// Returns the status that decides about the actions of an instance. An instance that is suspended before its first turn
 /// is `Pending` for the SDKs, but allows what a suspended one does.
@@ -51,6 +55,7 @@ pub(crate) fn of(status: Status) -> Actions {
             _ if status.is_terminal() => live.clone(),
             _ => ActionPermit::no("it is not suspended"),
         },
+        cancel: live.clone(),
         terminate: live.clone(),
         retry: match status {
             Status::Suspended => ActionPermit::no("it is suspended; resume it first"),
@@ -77,23 +82,36 @@ pub(crate) fn of(status: Status) -> Actions {
     }
 }
 
-/// Returns the permits for an instance, which can still be terminated after it has finished if it has left work. `status` is that of
+/// Returns the permits for an instance, which can still be canceled or terminated after it has finished if it has left work. `status` is that of
 /// [`status`].
 pub(crate) fn of_instance(api: &ApiState, view: &InstanceView, status: Status) -> Actions {
     let mut actions = of(status);
     if view.has_left_work() && api.router().has(Feature::Descendants) {
+        actions.cancel = ActionPermit::yes();
         actions.terminate = ActionPermit::yes();
+    }
+    let phase = cancellation::phase(view);
+    if matches!(phase, Some(Phase::Ignored | Phase::Deferred)) {
+        actions.resume = ActionPermit::yes();
+    }
+    if actions.cancel.allowed {
+        if let Err(error) = api.router().require(Feature::Cancellation) {
+            actions.cancel = ActionPermit::no(error.to_string());
+        } else if phase.is_some_and(|it| it != Phase::Deferred) {
+            actions.cancel = ActionPermit::no(ALREADY_CANCELED);
+        }
     }
     actions
 }
 
 /// Returns whether a batch job may apply `action` to an instance with this status. Unlike a single restart, a batch
-/// restart needs an instance that has ended.
+/// restart needs an instance that has ended. A batch resumption withdraws no cancellations, because it may select them by accident.
 pub(crate) fn in_batch(action: BatchAction, status: Status) -> ActionPermit {
     let all = of(status);
     match action {
         BatchAction::Suspend => all.suspend,
         BatchAction::Resume => all.resume,
+        BatchAction::Cancel => all.cancel,
         BatchAction::Terminate => all.terminate,
         BatchAction::Restart if status.is_terminal() => ActionPermit::yes(),
         BatchAction::Restart => ActionPermit::no("it has not finished"),

@@ -177,6 +177,7 @@ mod tests {
             tags: None,
             parent: None,
             ties: None,
+            cancellation: None,
         }
     }
 

@@ -29,6 +29,7 @@ mod breakdown;
 mod budget;
 mod cache;
 mod caller_trace;
+mod cancellation;
 mod cause_alias;
 mod cluster_admin;
 mod comparison;

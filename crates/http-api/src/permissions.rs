@@ -12,6 +12,7 @@ use longhaul_auth::{
     AuditNotes, Caller, CredentialKind, Needs, Right, Rights, Route, Rule, SignIn, SignInError,
     calls,
 };
+use longhaul_engine::cancel;
 use longhaul_http_types::{ActionPermit, Actions, ErrorCode, Overview, Redact};
 
 use crate::api_error::ApiError;
@@ -226,6 +227,19 @@ impl Permitted {
         }
     }
 
+    /// Checks the permission to raise an event with this name. The event that cancels an instance needs `manage`.
+    ///
+    /// # Errors
+    /// `permission_denied`.
+    pub(crate) fn need_for_event(&self, name: &str, hub: &str) -> Result<(), ApiError> {
+        let right = match cancel::is_event(name) {
+            true => Right::Manage,
+            false => Right::Start,
+        };
+        self.need(right, hub)
+            .inspect_err(|rejection| audit::notes().rejected(rejection.message().to_owned()))
+    }
+
     /// Withdraws the permits of actions for which the caller has no right, with the reason.
     pub(crate) fn restrict(&self, actions: &mut Actions, hub: &str) {
         let rights = self.in_hub(hub);
@@ -238,6 +252,7 @@ impl Permitted {
         for permit in [
             &mut actions.suspend,
             &mut actions.resume,
+            &mut actions.cancel,
             &mut actions.terminate,
             &mut actions.restart,
             &mut actions.rewind,

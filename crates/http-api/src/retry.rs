@@ -38,6 +38,9 @@ pub(crate) async fn now(
     key: &InstanceKey,
     timers: Timers,
 ) -> Result<Retried, ApiError> {
+    if let Some(retried) = crate::cancellation::offer_again(api, key).await? {
+        return Ok(retried);
+    }
     match hasten(api, key, timers).await? {
         (retried, uncertain)
             if retried.steps + retried.parked == 0 && retried.mismatched.is_none() =>

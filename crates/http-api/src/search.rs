@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use longhaul_engine::query::{Span, TimePosition};
-use longhaul_engine::search::{Direction, InstanceSearch, Order, SearchPage};
+use longhaul_engine::search::{Condition, Direction, InstanceSearch, Order, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_routing::{Router, share_of};
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{Feature, HubId, InstanceId};
 
 use crate::api_error::ApiError;
 use crate::filter::Filter;
@@ -36,6 +36,7 @@ pub(crate) async fn search(
     beyond: Option<TimePosition>,
     limit: usize,
 ) -> Result<Found, ApiError> {
+    check_supported(router, wanted)?;
     let homes = router.all();
     let share = share_of(limit, homes.len());
     let asked = homes
@@ -64,6 +65,15 @@ pub(crate) async fn search(
         }
     }
     Ok(merge(pages, wanted.order, direction, limit))
+}
+
+/// Rejects a search for cancellations while some leaders may not understand it.
+fn check_supported(router: &Router, wanted: &InstanceSearch) -> Result<(), ApiError> {
+    let terms = [Condition::Canceled, Condition::Canceled.negated()];
+    if wanted.conditions.iter().any(|it| terms.contains(it)) {
+        router.require(Feature::Cancellation)?;
+    }
+    Ok(())
 }
 
 /// Returns for each partition how many further matches of it can be among the first `limit`.
@@ -131,6 +141,7 @@ pub(crate) async fn only(
     id: &InstanceId,
     wanted: &InstanceSearch,
 ) -> Result<Option<InstanceView>, ApiError> {
+    check_supported(router, wanted)?;
     let key = InstanceKey::new(wanted.hub, id.clone());
     let client = router.client(&key);
     let Some(view) = client.view(&key).await?.filter(|it| wanted.admits_view(it)) else {
@@ -219,6 +230,7 @@ mod tests {
             tags: None,
             parent: None,
             ties: None,
+            cancellation: None,
         }
     }
 

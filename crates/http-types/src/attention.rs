@@ -107,11 +107,17 @@ pub enum AttentionReason {
     NoWorker,
     /// It waits for a place in a task queue, and all holders of these places wait for sub-orchestrations that cannot begin.
     Deadlocked,
+    /// It was canceled, but its code did not react, so it gets no further turns.
+    CancelIgnored,
+    /// It was canceled while its code may have been compensating for an earlier failure, so it keeps running.
+    CancelDeferred,
+    /// It was canceled a long time ago, and has not finished.
+    CancelOverdue,
 }
 
 impl AttentionReason {
     /// All reasons, in the order in which they were introduced.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::Suspended,
         Self::Parked,
         Self::Refused,
@@ -121,6 +127,9 @@ impl AttentionReason {
         Self::NoWorker,
         Self::Deadlocked,
         Self::Held,
+        Self::CancelIgnored,
+        Self::CancelDeferred,
+        Self::CancelOverdue,
     ];
 
     /// Returns the name in JSON and in filters.
@@ -136,6 +145,9 @@ impl AttentionReason {
             Self::IgnoredEvent => "ignored-event",
             Self::NoWorker => "no-worker",
             Self::Deadlocked => "deadlocked",
+            Self::CancelIgnored => "cancel-ignored",
+            Self::CancelDeferred => "cancel-deferred",
+            Self::CancelOverdue => "cancel-overdue",
         }
     }
 
@@ -153,6 +165,9 @@ impl AttentionReason {
             Self::IgnoredEvent => phrase!("event {name} did not trigger a step", name),
             Self::NoWorker => phrase!("no worker accepts {name}", name),
             Self::Deadlocked => phrase!("{name} is deadlocked waiting for an instance slot", name),
+            Self::CancelIgnored => phrase!("{name} ignored its cancellation", name),
+            Self::CancelDeferred => phrase!("the cancellation of {name} is deferred", name),
+            Self::CancelOverdue => phrase!("{name} is still running after its cancellation", name),
         }
     }
 
@@ -187,6 +202,11 @@ impl AttentionReason {
                 name,
             ),
             Self::Deadlocked => "remove the instance limit from their task queue; `why` shows the command".into(),
+            Self::CancelIgnored => "terminate them, or deploy code that listens for the event longhaul.cancel and retry them; to \
+                 withdraw a cancellation, resume that instance"
+                .into(),
+            Self::CancelDeferred => "let them finish if they are compensating for a failure; otherwise, cancel them again with --force".into(),
+            Self::CancelOverdue => "`longhaul instance why` shows what they are waiting for; terminate them if their code ignores the error".into(),
         }
     }
 }

@@ -16,6 +16,8 @@ pub enum BatchAction {
     Suspend,
     /// Resume suspended instances.
     Resume,
+    /// Cancel the instances, so that their code can clean up.
+    Cancel,
     /// Terminate the instances.
     Terminate,
     /// Start ended instances again with the same inputs.
@@ -29,10 +31,10 @@ pub enum BatchAction {
 }
 
 impl BatchAction {
-    /// Returns whether the action makes ended instances run again.
+    /// Returns whether the action makes code run, so that the outcome for an instance is known only when it has finished.
     #[must_use]
-    pub fn runs_again(self) -> bool {
-        matches!(self, Self::Restart | Self::Rewind)
+    pub fn has_outcome(self) -> bool {
+        matches!(self, Self::Cancel | Self::Restart | Self::Rewind)
     }
 
     /// Returns the name used in JSON.
@@ -41,6 +43,7 @@ impl BatchAction {
         match self {
             Self::Suspend => "suspend",
             Self::Resume => "resume",
+            Self::Cancel => "cancel",
             Self::Terminate => "terminate",
             Self::Restart => "restart",
             Self::Rewind => "rewind",
@@ -99,7 +102,8 @@ pub struct BatchRequest {
     /// worker's code still does not match. Instances without such work are skipped. Default: `false`.
     pub no_hold: Option<bool>,
     /// For `retry`: whether to fire every timer that follows a failure, even if it is not known to be a retry backoff. Steps that
-    /// have failed only once or twice usually need this. Default: `false`.
+    /// have failed only once or twice usually need this. For `cancel`: whether to fail the open calls even if the code may be
+    /// compensating for an earlier failure. Default: `false`.
     pub force: Option<bool>,
     /// IDs of the instances, instead of a filter; at most 1,000.
     pub instance_ids: Option<Vec<String>>,
@@ -168,7 +172,8 @@ pub struct Batch {
     pub reopen: Option<bool>,
     /// For `retry`: `true` if the job gives up on held work. Absent otherwise.
     pub no_hold: Option<bool>,
-    /// For `retry`: `true` if the job fires every timer that follows a failure. Absent otherwise.
+    /// For `retry`: `true` if the job fires every timer that follows a failure. For `cancel`: `true` if it also interrupts
+    /// compensation. Absent otherwise.
     pub force: Option<bool>,
     /// Parsed filter that selects the instances; absent if they were listed by ID.
     pub terms: Option<Vec<Term>>,
@@ -201,7 +206,7 @@ pub struct Batch {
     pub interrupted: Option<bool>,
     /// Error that caused the job itself to fail.
     pub error: Option<String>,
-    /// Current state of the instances, once a rewind or restart job has finished. Lists include it
+    /// Current state of the instances, once a cancel, rewind or restart job has finished. Lists include it
     /// for the newest jobs, up to about 10,000 instances. Absent if the instances cannot be read
     /// within 2 seconds.
     pub outcome: Option<BatchOutcomeCounts>,

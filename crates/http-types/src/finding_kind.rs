@@ -115,6 +115,7 @@ finding_kinds! {
     InstancesRetrying: "instances-retrying", Never;
     InstancesHanging: "instances-hanging", Never;
     EventsIgnored: "events-ignored", Never;
+    CancellationsStuck: "cancellations-stuck", Never;
 
     // Schedules
     ScheduleOverdue: "schedule-overdue", Never;

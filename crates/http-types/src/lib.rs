@@ -12,6 +12,7 @@ mod attention;
 mod backup;
 mod batches;
 mod breakdown;
+mod cancellation;
 mod cluster;
 mod common;
 mod comparison;
@@ -54,6 +55,9 @@ pub use batches::{
     BatchPlan, BatchRequest, BatchState,
 };
 pub use breakdown::{Breakdown, Cause};
+pub use cancellation::{
+    CallOutcome, CancelEffect, CancelPlan, CancelRequest, Cancellation, CancellationState, OpenCall,
+};
 pub use cluster::{
     Cluster, ClusterNode, ClusterPartition, Learner, MetaGroup, Move, MovePhase, NodeChoice,
     NodeState, NodeStateRequest,

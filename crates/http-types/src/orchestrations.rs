@@ -7,7 +7,9 @@ use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
 use crate::json_text::JsonText;
-use crate::{ActionPermit, Failure, LastError, Payload, RowAttention, Status, Time, WorkerRef};
+use crate::{
+    ActionPermit, Cancellation, Failure, LastError, Payload, RowAttention, Status, Time, WorkerRef,
+};
 
 /// One page of the instances that match a filter.
 #[skip_serializing_none]
@@ -75,6 +77,8 @@ pub enum Field {
     Cause,
     /// Reason why the instance needs attention.
     Attention,
+    /// Whether the instance has been canceled.
+    Canceled,
     /// Time from the creation to the end, or until now.
     Duration,
     /// Text in the custom status.
@@ -125,6 +129,8 @@ pub struct OrchestrationRow {
     pub attention: Option<RowAttention>,
     /// The most recent error of a step that the instance is retrying, from the first failure on.
     pub last_error: Option<LastError>,
+    /// Present if the instance has been canceled, whatever its status.
+    pub cancellation: Option<Cancellation>,
 }
 
 /// An instance with its payloads.
@@ -247,8 +253,11 @@ pub struct Ancestor {
 pub struct Actions {
     /// Suspend the instance.
     pub suspend: ActionPermit,
-    /// Resume the suspended instance.
+    /// Resume the suspended instance, or withdraw a cancellation that is ignored or deferred.
     pub resume: ActionPermit,
+    /// Cancel the instance, so that its code can clean up.
+    #[serde(default)]
+    pub cancel: ActionPermit,
     /// Terminate the instance.
     pub terminate: ActionPermit,
     /// Start the orchestration again with the same input.
@@ -342,7 +351,7 @@ pub struct InstanceRef {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaiseEventRequest {
-    /// Name of the event.
+    /// Name of the event. `longhaul.cancel` cancels the instance, and needs the `manage` permission.
     pub name: String,
     /// Payload as any JSON value.
     #[schema(value_type = Option<Object>)]

@@ -51,6 +51,8 @@ pub struct QueueSettings {
     /// An activity fails once it has been lost or abandoned this many times in a row.
     #[serde(alias = "max_deliveries")]
     pub max_deliveries: Option<u32>,
+    /// Whether its activities run and keep their results even if their instance is canceled. Default: `false`.
+    pub uncancelable: Option<bool>,
 }
 
 /// Settings for one tenant, which override the task queue's per-tenant defaults.

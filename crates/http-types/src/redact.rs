@@ -126,6 +126,9 @@ impl Redact for OrchestrationRow {
         if let Some(cause) = &mut self.cause {
             *cause = type_or_hidden(self.error_type.as_deref());
         }
+        if let Some(cancellation) = &mut self.cancellation {
+            cancellation.reason = None;
+        }
         if let Some(error) = &mut self.last_error {
             error.cause = type_or_hidden(error.error_type.as_deref());
         }

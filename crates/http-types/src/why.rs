@@ -204,6 +204,8 @@ pub enum ReasonKind {
     LockHeld,
     /// The instance is suspended.
     Suspended,
+    /// The instance has been canceled, and has not finished yet.
+    Canceled,
     /// The leader of the instance's partition cannot be reached.
     NoLeader,
     /// The instance does not exist.

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::selection::Counted;
 use crate::filter::{Clock, Filter};
 use crate::rewinds::Wanted;
-use crate::{render, retry};
+use crate::{cancellation, render, retry};
 
 /// Number of failures that are stored with their reasons. They are part of the job's state, which every step rewrites.
 pub(crate) const FAILURES_MAX: usize = 200;
@@ -27,6 +27,9 @@ const CHANGED_BYTES_MAX: usize = 400 << 10;
 pub(crate) enum Operation {
     Suspend,
     Resume,
+    Cancel,
+    /// Also fails calls that may be part of a compensation.
+    ForcedCancel,
     Terminate,
     /// Replaces an ended instance by a new one with the same id.
     Restart,
@@ -50,6 +53,8 @@ impl Operation {
         match request.action {
             BatchAction::Suspend => Self::Suspend,
             BatchAction::Resume => Self::Resume,
+            BatchAction::Cancel if request.force == Some(true) => Self::ForcedCancel,
+            BatchAction::Cancel => Self::Cancel,
             BatchAction::Terminate => Self::Terminate,
             BatchAction::Restart if request.new_instance_ids == Some(false) => Self::Restart,
             BatchAction::Restart => Self::Copy,
@@ -89,6 +94,8 @@ impl Operation {
         match self {
             Self::Suspend => "suspend",
             Self::Resume => "resume",
+            Self::Cancel => "cancel",
+            Self::ForcedCancel => cancellation::FORCE,
             Self::Terminate => "terminate",
             Self::Restart => "restart",
             Self::Copy => "restart with a new id",
@@ -103,6 +110,7 @@ impl Operation {
         match self {
             Self::Suspend => BatchAction::Suspend,
             Self::Resume => BatchAction::Resume,
+            Self::Cancel | Self::ForcedCancel => BatchAction::Cancel,
             Self::Terminate => BatchAction::Terminate,
             Self::Restart | Self::Copy => BatchAction::Restart,
             Self::Rewind | Self::RewindFrom(_) | Self::RewindWith(_) => BatchAction::Rewind,
@@ -311,7 +319,11 @@ impl Job {
                 Operation::Restart => Some(false),
                 _ => None,
             },
-            force: (self.operation == Operation::ForcedRetry).then_some(true),
+            force: matches!(
+                self.operation,
+                Operation::ForcedRetry | Operation::ForcedCancel
+            )
+            .then_some(true),
             no_hold: (self.operation == Operation::GiveUp).then_some(true),
             from: rewind.from,
             call: rewind.call,

@@ -44,7 +44,7 @@ pub(crate) async fn read(
 
 /// Returns whether a job reports the counts of its outcome.
 pub(crate) fn has_counts(batch: &Batch) -> bool {
-    batch.action.runs_again() && batch.ended_at.is_some() && batch.done > 0
+    batch.action.has_outcome() && batch.ended_at.is_some() && batch.done > 0
 }
 
 /// Adds the counts of its outcome to a job that has ended, if they can be read.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use longhaul_engine::attention::Selector;
 use longhaul_engine::search::InstanceSearch;
-use longhaul_engine::{InstanceView, Status};
+use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_http_types::{
     ActionPermit, BatchAction, BatchPlan, ErrorCode, Field, Term, Time, Zone,
 };
@@ -23,6 +23,8 @@ use crate::state::ApiState;
 
 /// Maximum size of [`Counted::rewound_with_parents`], because the state of a job is one payload.
 const CHILDREN_MAX: usize = 10_000;
+/// Maximum number of ancestors that are checked before a cancellation.
+const ANCESTORS_MAX: usize = 20;
 
 /// The counted matches that a job has not reached yet. Every step stores them again, so they are hashes of 48 bits instead of ids:
 /// among 20,000, another instance is taken for one of them with a chance of less than one in ten billion.
@@ -156,6 +158,37 @@ pub(crate) async fn still_matching(
     search::only(api.router(), id, &now).await
 }
 
+/// Rejects the cancellation of a sub-orchestration if an unfinished ancestor is canceled, or selected too. That cancellation decides
+/// about it, because it may be part of the ancestor's cleanup or compensation.
+pub(super) async fn check_ancestors(
+    api: &ApiState,
+    view: &InstanceView,
+    wanted: &InstanceSearch,
+) -> Result<(), ApiError> {
+    let mut child = view.clone();
+    for _ in 0..ANCESTORS_MAX {
+        let Some(id) = child.parent.clone() else {
+            break;
+        };
+        let parent = api.look_up(&InstanceKey::new(view.key.hub, id)).await?;
+        let Some(parent) = parent.filter(|it| child.may_be_child_of(it)) else {
+            break;
+        };
+        if !parent.status.is_terminal()
+            && (parent.cancellation.is_some()
+                || still_matching(api, &parent.key.id, wanted).await?.is_some())
+        {
+            let message = format!(
+                "it is left to the cancellation of its ancestor {:?}",
+                parent.key.id.as_str()
+            );
+            return Err(ApiError::new(ErrorCode::FailedPrecondition, message));
+        }
+        child = parent;
+    }
+    Ok(())
+}
+
 pub(super) fn has_ended_since(view: &InstanceView, time: Time) -> bool {
     view.status.is_terminal() && view.completed_at.is_some_and(|at| render::time(at) >= time)
 }
@@ -182,6 +215,12 @@ pub(crate) async fn permit(
     let mut permit = match operation {
         Operation::GiveUp => ActionPermit::no("nothing is held in this instance"),
         Operation::RewindWith(wanted) if wanted.reopen => allowed_actions::of(status).reopen,
+        Operation::Cancel if view.cancellation.is_some() => {
+            ActionPermit::no(allowed_actions::ALREADY_CANCELED)
+        }
+        Operation::Cancel | Operation::ForcedCancel => {
+            allowed_actions::of_instance(api, view, status).cancel
+        }
         Operation::Terminate => allowed_actions::of_instance(api, view, status).terminate,
         _ => allowed_actions::in_batch(action, status),
     };

@@ -21,6 +21,7 @@ use crate::accounts::JobChange;
 use crate::actions::as_output;
 use crate::allowed_actions;
 use crate::api_error::ApiError;
+use crate::cancellation;
 use crate::cursor;
 use crate::render;
 use crate::retry::{self, Timers};
@@ -403,6 +404,13 @@ impl Change<'_> {
                 let wanted = operation.rewind_options();
                 let execution = wanted.is_refined().then(|| view.execution.clone());
                 rewinds::rewind(api, (hub, &view.key), &wanted, execution, reason).await?;
+            }
+            Operation::Cancel | Operation::ForcedCancel => {
+                if let Some(wanted) = wanted.filter(|_| view.cancellation.is_none()) {
+                    selection::check_ancestors(api, view, wanted).await?;
+                }
+                let (hub, force) = (api.hub(hub)?, operation == Operation::ForcedCancel);
+                cancellation::request(api, (&hub, &view.key), reason.as_deref(), force).await?;
             }
             Operation::Terminate => {
                 let output = reason.map(|reason| as_output(&reason));

@@ -8,7 +8,7 @@ use super::BadFilter;
 use super::terms::{Parsed, Test, bad};
 use super::words::Word;
 
-const REASONS: &str = "write attention:any, or reasons such as attention:no-worker,retrying=Charge; reasons are suspended, held, parked, refused, retrying, hanging, ignored-event, no-worker and deadlocked";
+const REASONS: &str = "write attention:any, or reasons such as attention:no-worker,retrying=Charge; reasons are suspended, held, parked, refused, retrying, hanging, ignored-event, no-worker, deadlocked, cancel-ignored, cancel-deferred and cancel-overdue";
 
 pub(super) fn parse(word: &Word) -> Result<Parsed, BadFilter> {
     let (mut any_of, mut labels) = (Vec::new(), Vec::new());

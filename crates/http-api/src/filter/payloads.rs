@@ -29,6 +29,7 @@ fn searches_payloads(term: &Term) -> bool {
         | Field::Created
         | Field::Ended
         | Field::Attention
+        | Field::Canceled
         | Field::Duration
         | Field::Root
         | Field::Parent => false,

@@ -11,7 +11,7 @@ use super::words::{Operator, Word};
 use super::{BadFilter, Filter};
 use crate::cause_alias::CauseAliases;
 
-const FIELDS: &str = "fields are id, status, attention, name, version, tag, created, ended, duration, error, cause, \
+const FIELDS: &str = "fields are id, status, attention, canceled, name, version, tag, created, ended, duration, error, cause, \
                       last-error, custom, input, root and parent; quote IDs that contain :=<>";
 
 /// A term, apart from its negation.
@@ -78,6 +78,7 @@ impl Filter {
             "id" => id(word),
             "status" => status(word),
             "attention" => super::attention::parse(word),
+            "canceled" => canceled(word),
             "name" => Ok(name(word)),
             "version" => Ok(version(word)),
             "tag" => tag(word),
@@ -244,6 +245,19 @@ fn cause(word: &Word, aliases: Option<&CauseAliases>) -> Result<Parsed, BadFilte
         test,
         format!("cause {}", as_typed(word)),
     ))
+}
+
+fn canceled(word: &Word) -> Result<Parsed, BadFilter> {
+    let (condition, label, negated) = match word.value.to_ascii_lowercase().as_str() {
+        "true" | "yes" => (Condition::Canceled, "canceled", "not canceled"),
+        "false" | "no" => (Condition::Canceled.negated(), "not canceled", "canceled"),
+        _ => {
+            let hint = "write canceled:true or canceled:false";
+            return Err(bad(word, "the value must be `true` or `false`", hint));
+        }
+    };
+    let parsed = Parsed::new(Field::Canceled, Test::Other(condition), label.to_owned());
+    Ok(parsed.or_else(negated.to_owned()))
 }
 
 fn root(word: &Word) -> Result<Parsed, BadFilter> {

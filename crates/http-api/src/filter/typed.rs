@@ -25,6 +25,9 @@ const TERMS_MAX: usize = 1_000;
 /// The fields that search for a text.
 const TEXT_FIELDS: [&str; 4] = ["error", "last-error", "custom", "input"];
 
+/// The warning for `status:canceled`, which is valid because the protocol has this status.
+const NOT_A_STATUS: &str = "canceling an instance does not give it this status; to find such instances, write canceled:true";
+
 impl Filter {
     /// Parses the filter text of a request.
     ///
@@ -75,7 +78,11 @@ impl Filter {
     /// # Errors
     /// A [`BadFilter`] that names the invalid or ambiguous term, or the limit.
     pub(crate) fn parse_unambiguous(text: &str, clock: &Clock) -> Result<Self, BadFilter> {
-        let filter = Self::parse(text, clock)?;
+        let mut filter = Self::parse(text, clock)?;
+        for term in &mut filter.terms {
+            // There is no other way to select this status.
+            term.warning.take_if(|it| it.ends_with(NOT_A_STATUS));
+        }
         match filter.terms.iter().find_map(|term| term.warning.as_ref()) {
             Some(warning) => Err(BadFilter {
                 reason: format!("ambiguous term {warning}"),
@@ -112,6 +119,9 @@ impl Filter {
             Field::Status if had_status && leaves_none && !word.is_negated => Some(
                 "no instance has this status and the earlier one; for either, write status:failed,terminated".to_owned(),
             ),
+            Field::Status if word.value.eq_ignore_ascii_case("canceled") => {
+                Some(NOT_A_STATUS.to_owned())
+            }
             Field::Duration => {
                 let checked = duration::check_unambiguous(&word.value);
                 checked.map_err(|it| bad(word, &it.to_string(), times::DURATION_HINT))?;

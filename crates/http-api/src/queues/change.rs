@@ -6,7 +6,7 @@ use futures::future::join_all;
 use longhaul_http_types::{ErrorCode, KEEP_PAUSES, Phrase, QueuesChanged};
 use longhaul_limiter::{Change, HubQueues};
 use longhaul_proto::admin::v1::GetWorkRequest;
-use longhaul_types::{HubId, HubName};
+use longhaul_types::{Feature, HubId, HubName};
 
 use super::pauses::{self, Transition};
 use super::{notes, size};
@@ -63,6 +63,9 @@ pub(crate) async fn change<D: Into<Decision>>(
             spared,
         } = decide(&before)?.into();
         before.check(&change)?;
+        if change.queues.values().flatten().any(|it| it.uncancelable) {
+            api.router().require(Feature::Cancellation)?;
+        }
         let after = before.changed(change.clone());
         size::check(&before, &after)?;
         let (mut outcome, revision) = (differences(&before, &change), after.revision());

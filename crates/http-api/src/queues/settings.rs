@@ -43,6 +43,7 @@ pub(crate) fn of(definition: &Definition) -> QueueSettings {
             .timeout
             .map(|it| humantime::format_duration(it).to_string()),
         max_deliveries: definition.max_deliveries,
+        uncancelable: definition.uncancelable.then_some(true),
     }
 }
 
@@ -127,6 +128,7 @@ pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Def
         priority: settings.priority.map(priority).transpose()?,
         timeout: settings.timeout.as_deref().map(timeout).transpose()?,
         max_deliveries: settings.max_deliveries,
+        uncancelable: settings.uncancelable == Some(true),
         pause,
     })
 }

@@ -30,6 +30,7 @@ pub(crate) fn row(view: &InstanceView) -> OrchestrationRow {
         }),
         attention: None,
         last_error: None,
+        cancellation: view.cancellation.as_ref().map(crate::cancellation::shown),
         failure: view.failure.as_ref().and_then(|failure| in_short(failure)),
         cause: cause.as_ref().map(Cause::in_short),
         error_type: cause.as_ref().and_then(error_type),

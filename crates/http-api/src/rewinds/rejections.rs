@@ -3,7 +3,7 @@
 use longhaul_engine::InstanceKey;
 use longhaul_engine::rewind::{self, Obstacle, RewindOptions, Step};
 use longhaul_http_types::{ErrorCode, Phrase, phrase};
-use longhaul_routing::{Compensations, RewindRejection};
+use longhaul_routing::{Compensations, Hazard, RewindRejection};
 use longhaul_types::{InstanceId, excerpt};
 
 use super::advice::Situation;
@@ -45,13 +45,20 @@ pub(super) async fn explain(
     }
     let mut steps = Vec::new();
     // Without the steps, the hint is only less precise, so an error is ignored.
-    if let RewindRejection::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep) = rejection
+    let is_canceled =
+        matches!(&rejection, RewindRejection::Unsafe(it) if matches!(**it, Hazard::Canceled(_)));
+    if (is_canceled
+        || matches!(
+            rejection,
+            RewindRejection::Obstacle(Obstacle::NeedsStep | Obstacle::NoSuchStep)
+        ))
         && let Ok(Some((_, subject))) = api.router().rewind_subject(key).await
     {
         steps = rewind::steps(&subject.events);
     }
     let mut advice = None;
     if let RewindRejection::Unsafe(_) = rejection
+        && !is_canceled
         && let Ok(situation) = Situation::read(api.router(), key).await
     {
         advice = situation.advice(hub, &key.id);
@@ -105,6 +112,10 @@ pub(super) fn describe(
             return ApiError::not_found(format!("instance {:?} does not exist", id.as_str()));
         }
         RewindRejection::NeedsUpgrade(rejection) => return rejection.into(),
+        RewindRejection::Unsafe(hazard) if !steps.is_empty() => {
+            let hint = phrase!("its steps are {steps}", steps = list(steps));
+            return reject(&hazard.to_string()).hint(hint);
+        }
         RewindRejection::Unsafe(hazard) => return reject(&hazard.to_string()),
         RewindRejection::ParentHasResult {
             parent,

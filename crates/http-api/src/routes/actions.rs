@@ -6,8 +6,9 @@ use longhaul_dispatch::NextMismatch;
 use longhaul_engine::history::event::event_raised;
 use longhaul_engine::{InstanceKey, LateEvents};
 use longhaul_http_types::{
-    ActionPermit, Actions, ErrorCode, InstanceRef, PurgeRequest, Purged, RaiseEventRequest,
-    ReasonRequest, RestartRequest, Retried, RetryRequest, Rewound, Status, TerminateRequest,
+    ActionPermit, Actions, CancelPlan, CancelRequest, ErrorCode, InstanceRef, PurgeRequest, Purged,
+    RaiseEventRequest, ReasonRequest, RestartRequest, Retried, RetryRequest, Rewound, Status,
+    TerminateRequest,
 };
 use longhaul_types::{ExecutionId, Feature};
 
@@ -19,7 +20,9 @@ use crate::allowed_actions;
 use crate::api_error::ApiError;
 use crate::audit;
 use crate::caller_trace::CallerTrace;
+use crate::cancellation;
 use crate::json::Body;
+use crate::permissions::Permitted;
 use crate::render;
 use crate::retry::{self, Timers};
 use crate::rewinds::{self, Wanted};
@@ -71,19 +74,24 @@ fn only_reason(request: ReasonRequest) -> Result<Option<String>, ApiError> {
     }
 }
 
-/// Sends an external event to an instance.
+/// Sends an external event to an instance. The event `longhaul.cancel` cancels the instance, and needs the `manage` permission.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/raise-event", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RaiseEventRequest,
     responses((status = 200, body = InstanceRef)))]
 pub(super) async fn raise_event(
     State(api): State<ApiState>,
+    caller: Permitted,
     Path((hub, id)): Path<(String, String)>,
     Body(event): Body<RaiseEventRequest>,
 ) -> JsonResult<InstanceRef> {
+    caller.need_for_event(&event.name, &hub)?;
     let (hub, key) = key(&api, &hub, &id)?;
     let status = render::status(view(&api, &hub, &key).await?.status);
     let has_failed = status == Status::Failed;
-    if has_failed && event.keep_for_rewind == Some(true) {
+    if longhaul_engine::cancel::is_event(&event.name) {
+        // Rejects what the cancel route rejects.
+        cancellation::plan(&api, (&hub, &key), false).await?;
+    } else if has_failed && event.keep_for_rewind == Some(true) {
         check_room_during_upgrade(&api, &key, &event).await?;
     } else {
         let rejection = check(
@@ -145,7 +153,7 @@ pub(super) async fn suspend(
     done(&key)
 }
 
-/// Resumes a suspended instance.
+/// Resumes a suspended instance, or withdraws a cancellation that is ignored or deferred.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/resume", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = ReasonRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -160,7 +168,38 @@ pub(super) async fn resume(
     done(&key)
 }
 
-/// Terminates an instance. For a finished instance, stops the activities and sub-orchestrations that it has left.
+/// Cancels an instance and its sub-orchestrations: the calls that it is waiting for fail once they have stopped running, and its code
+/// can clean up. Responds as soon as the request is stored. Repeating it changes nothing, unless it adds `force`.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/cancel", tag = "steering",
+    params(("hub" = String, Path), ("id" = String, Path)), request_body = CancelRequest,
+    responses((status = 200, body = CancelPlan)))]
+pub(super) async fn cancel(
+    State(api): State<ApiState>,
+    Path((hub, id)): Path<(String, String)>,
+    Body(how): Body<CancelRequest>,
+) -> JsonResult<CancelPlan> {
+    let (is_dry_run, force) = (how.dry_run == Some(true), how.force == Some(true));
+    match (is_dry_run, force) {
+        (true, _) => audit::notes().instance("plan a cancellation", &id),
+        (false, true) => audit::notes().instance(cancellation::FORCE, &id),
+        (false, false) => {}
+    }
+    let (hub, key) = key(&api, &hub, &id)?;
+    // It only tells which activities are running, so an error is ignored.
+    let inspection = api.router().client(&key).inspect(&key).await.ok().flatten();
+    let plan = match is_dry_run {
+        true => cancellation::plan(&api, (&hub, &key), force).await?,
+        false => cancellation::request(&api, (&hub, &key), how.reason.as_deref(), force).await?,
+    };
+    ok_json(cancellation::shown_plan(
+        &id,
+        &plan,
+        force,
+        inspection.as_ref(),
+    ))
+}
+
+/// Terminates an instance without letting its code clean up. For a finished instance, stops the activities and sub-orchestrations that it has left.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/terminate", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = TerminateRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -228,7 +267,8 @@ pub(super) async fn rewind(
 }
 
 /// Retries immediately: skips the delay of steps waiting for their next attempt, and offers parked
-/// and held work to workers. On request, also has a worker replay the instance, or gives up on the held work.
+/// and held work to workers. Offers an ignored cancellation to the code again. On request, also has a worker
+/// replay the instance, or gives up on the held work.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/retry", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RetryRequest,
     responses((status = 200, body = Retried)))]

@@ -15,7 +15,7 @@ use longhaul_http_types::{
 use longhaul_proto::sidecar::{
     CreateInstanceRequest, InstanceBatch, SkipGracefulOrchestrationTerminationsRequest,
 };
-use longhaul_types::{HubId, InstanceId};
+use longhaul_types::{Feature, HubId, InstanceId};
 
 use super::hubs::confirm;
 use super::{JsonResult, ok_json, orchestrations};
@@ -63,8 +63,12 @@ pub(super) async fn create(
             ApiError::invalid("noHold is only valid with the retry action").about("noHold"),
         );
     }
-    if request.force == Some(true) && (!is_retry || request.no_hold == Some(true)) {
-        let message = "force is only valid with the retry action, and not with noHold";
+    let is_cancel = request.action == BatchAction::Cancel;
+    if is_cancel {
+        api.router().require(Feature::Cancellation)?;
+    }
+    if request.force == Some(true) && (!(is_retry || is_cancel) || request.no_hold == Some(true)) {
+        let message = "force is only valid with the retry and cancel actions, and not with noHold";
         return Err(ApiError::invalid(message).about("force"));
     }
     let (mut target, terms) = target(&api, &request)?;

@@ -125,6 +125,7 @@ pub(crate) fn all() -> (axum::Router<ApiState>, utoipa::openapi::OpenApi) {
         .routes(routes!(actions::raise_event).layer(large))
         .routes(routes!(actions::suspend))
         .routes(routes!(actions::resume))
+        .routes(routes!(actions::cancel))
         .routes(routes!(actions::terminate))
         .routes(routes!(actions::restart))
         .routes(routes!(actions::rewind))

@@ -103,7 +103,13 @@ fn link(id: &InstanceId, name: Option<String>, why: &Why, is_cause: bool) -> Cha
             ReasonKind::NoWorker | ReasonKind::NotTaken | ReasonKind::WorkersBusy
         )
     };
-    let first = why.reasons.first();
+    // An orderly cancellation is not the cause of a wait.
+    let is_orderly = |it: &&Reason| (it.kind, it.severity) == (ReasonKind::Canceled, Concern::Ok);
+    let first = why
+        .reasons
+        .iter()
+        .find(|it| !is_orderly(it))
+        .or(why.reasons.first());
     let cause = first.filter(|_| is_cause);
     ChainLink {
         instance_id: id.as_str().to_owned(),
@@ -127,6 +133,7 @@ fn awaited(why: &Why) -> Option<InstanceId> {
     let is_found = why
         .reasons
         .iter()
+        .filter(|it| it.kind != ReasonKind::Canceled)
         // The failures of an entity do not explain why it waits.
         .filter(|it| (it.kind, it.work) != (ReasonKind::Failing, Some(WorkKind::Entity)))
         .any(|it| it.severity == Concern::Attention || it.kind == ReasonKind::AtWorker);

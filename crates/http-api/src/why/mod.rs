@@ -8,6 +8,7 @@
 //!
 //! [`gather`] collects the facts, and [`explain`] interprets them.
 
+mod cancellation;
 pub(crate) mod clock;
 mod code_mismatch;
 mod entity_failures;
@@ -133,6 +134,7 @@ pub(crate) fn explain(facts: &Facts<'_>) -> Why {
     // A retry is explained by two reasons, and the second one says where its attempt is.
     let state = reasons
         .iter()
+        .filter(|it| it.kind != ReasonKind::Canceled)
         .find(|it| it.kind != ReasonKind::Failing || it.until.is_some());
     let rests = matches!(
         state.or(first).map(|reason| reason.kind),
@@ -167,6 +169,9 @@ fn summary(reasons: &[Reason]) -> Phrase {
         {
             Phrase::join([&timer.text_parts, &event.text_parts], " ")
         }
+        [canceled, wait, ..] if canceled.kind == ReasonKind::Canceled => {
+            Phrase::join([&canceled.text_parts, &wait.text_parts], " ")
+        }
         [first, ..] => first.text_parts.clone(),
         [] => Phrase::default(),
     }
@@ -180,7 +185,7 @@ impl Facts<'_> {
     fn of_orchestration(&self, status: Status) -> Vec<Reason> {
         let record = &self.inspection.record;
         if status == Status::Failed {
-            return self.with_held_activities(self.failed());
+            return self.with_held_activities(self.with_cancellation(self.failed()));
         }
         if status.is_terminal() {
             let name = Phrase::value(render::status(status).name().to_lowercase());
@@ -195,7 +200,8 @@ impl Facts<'_> {
                     because = steps::sentence(because)
                 );
             }
-            return self.with_held_activities(reason(ReasonKind::Ended, text));
+            let ending = self.with_cancellation(reason(ReasonKind::Ended, text));
+            return self.with_held_activities(ending);
         }
         let mut reasons = Vec::new();
         // A pending instance has this status until its first turn, even if it is suspended.
@@ -255,6 +261,7 @@ impl Facts<'_> {
                 ),
             });
         }
+        self.add_cancellation(&mut reasons);
         self.apply_flag(&mut reasons);
         if self.inspection.work.is_none() {
             reasons.extend(crew.missing_version());

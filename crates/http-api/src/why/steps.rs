@@ -290,9 +290,10 @@ impl Facts<'_> {
                 &[ReasonKind::Limited],
                 "remove the instance limit from its task queue so that it can start".into(),
             ),
+            Flagged::CancelOverdue => (&[ReasonKind::Canceled], self.advice_for_overdue()),
             Flagged::Held => return self.apply_held_flag(flag, reasons),
             // The reasons for these need attention anyway.
-            Flagged::Suspended | Flagged::Parked | Flagged::NoWorker => return,
+            Flagged::Suspended | Flagged::Parked | Flagged::NoWorker | Flagged::CancelIgnored | Flagged::CancelDeferred => return,
         };
         let named = reasons
             .iter()

@@ -1,5 +1,6 @@
 //! Tests of the explanations for each kind of reason.
 
+mod cancellations;
 mod code_mismatches;
 mod entity_failures;
 mod free_slots;
@@ -68,6 +69,7 @@ fn running() -> Inspection {
         leftovers: Default::default(),
         late_events: Default::default(),
         blocked: Vec::new(),
+        cancellation: None,
     }
 }
 

@@ -420,3 +420,16 @@ proptest! {
         prop_assert_eq!(filter.terms.len(), 2);
     }
 }
+
+#[test]
+fn cancellations_are_found_by_their_own_term_and_not_by_status() {
+    let conditions = |text| parse(text).wanted(HUB).conditions;
+    assert_eq!(conditions("canceled:true"), [Condition::Canceled]);
+    assert_eq!(conditions("-canceled:no"), [Condition::Canceled]);
+    assert_eq!(conditions("canceled:false"), conditions("-canceled:true"));
+    assert!(Filter::parse("canceled:maybe", &clock()).is_err());
+
+    assert!(warnings(&parse("status:Canceled"))[0].ends_with("write canceled:true"));
+    assert!(warnings(&parse("status:failed,canceled")).is_empty());
+    assert!(Filter::parse_unambiguous("status:canceled", &clock()).is_ok());
+}

@@ -92,13 +92,10 @@ async fn apply(
         .and_then(wire::event);
     let event = event.map_err(|why| ApiError::invalid(format!("invalid history event: {why}")))?;
     let (hub, hub_id) = (&hub.name, hub.id);
-    caller.need(
-        match event.event_type {
-            Some(EventType::EventRaised(_)) => Right::Start,
-            _ => Right::Manage,
-        },
-        hub,
-    )?;
+    match &event.event_type {
+        Some(EventType::EventRaised(it)) => caller.need_for_event(&it.name, hub)?,
+        _ => caller.need(Right::Manage, hub)?,
+    }
     match event.event_type {
         Some(EventType::ExecutionSuspended(it)) => {
             api.suspend(hub, instance_id, it.input).await

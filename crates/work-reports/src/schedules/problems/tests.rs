@@ -73,6 +73,7 @@ fn run(status: Status, created: i64) -> InstanceView {
         tags: None,
         parent: None,
         ties: None,
+        cancellation: None,
     }
 }
 
