@@ -81,7 +81,7 @@ pub enum Command {
     /// Manage task queues: rate limits, concurrency and priorities
     #[command(subcommand)]
     Queue(QueueCommand),
-    /// Terminate, rewind or otherwise change instances in bulk
+    /// Cancel, rewind or otherwise change instances in bulk
     #[command(subcommand)]
     Batch(BatchCommand),
     /// Inspect connected workers

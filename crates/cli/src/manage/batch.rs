@@ -86,7 +86,7 @@ pub struct CreateArgs {
     no_hold: bool,
 
     /// With --op retry, fire every timer that follows a failure, even if it is not known to be a retry backoff. Steps that have
-    /// failed only once or twice usually need this
+    /// failed only once or twice usually need this. With --op cancel, fail calls even if that may interrupt a compensation
     #[arg(long, conflicts_with = "no_hold")]
     force: bool,
 
@@ -102,7 +102,7 @@ pub struct CreateArgs {
     #[arg(short, long)]
     yes: bool,
 
-    /// Wait for the job and any rewound or restarted instances to finish, then print the outcome. Exits with 7 if the
+    /// Wait for the job and any canceled, rewound or restarted instances to finish, then print the outcome. Exits with 7 if the
     /// action was not applied to every instance that still matched
     #[arg(long)]
     wait: bool,
@@ -126,7 +126,9 @@ enum Op {
     Suspend,
     /// Resume suspended instances
     Resume,
-    /// Terminate running instances
+    /// Cancel running instances, and let their code clean up
+    Cancel,
+    /// Terminate running instances without cleanup
     Terminate,
     /// Run finished instances again with the same input
     Restart,
@@ -143,6 +145,7 @@ impl Op {
         match self {
             Self::Suspend => BatchAction::Suspend,
             Self::Resume => BatchAction::Resume,
+            Self::Cancel => BatchAction::Cancel,
             Self::Terminate => BatchAction::Terminate,
             Self::Restart => BatchAction::Restart,
             Self::Rewind => BatchAction::Rewind,
@@ -237,9 +240,9 @@ async fn create(args: CreateArgs, session: &mut Session<'_>) -> Result<Outcome, 
     if args.no_hold && args.op != Op::Retry {
         return Err(Failure::mistyped("--no-hold requires --op retry"));
     }
-    if args.force && args.op != Op::Retry {
+    if args.force && !matches!(args.op, Op::Retry | Op::Cancel) {
         return Err(Failure::mistyped(
-            "--force requires --op retry; to skip the confirmation, use --yes",
+            "--force requires --op retry or --op cancel; to skip the confirmation, use --yes",
         ));
     }
     let listed = args.ids_from.as_deref().map(ids_in).transpose()?;

@@ -194,6 +194,10 @@ pub struct Settings {
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]
     max_deliveries: Option<Value>,
+    /// Let activities run and keep their results even if their instance is canceled; `--uncancelable=false` turns this off
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = switch)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    uncancelable: Option<Value>,
 }
 
 fn text(text: &str) -> Result<Value, String> {
@@ -211,6 +215,14 @@ fn number(text: &str) -> Result<Value, String> {
         Err(_) => Err(format!(
             "use a whole number such as 5, or {NONE} to remove the setting"
         )),
+    }
+}
+
+fn switch(text: &str) -> Result<Value, String> {
+    match text {
+        "true" => Ok(true.into()),
+        "false" | NONE => Ok(Value::Null),
+        _ => Err("use true or false".to_owned()),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Runs command lines against a mock of the HTTP API.
 
 mod batches;
+mod cancellations;
 mod every;
 mod hubs;
 mod queues;
@@ -135,7 +136,7 @@ fn instance(id: &str, status: &str) -> Value {
         "hub": "default", "executionId": "e1", "ancestors": [], "partition": 3, "historyEvents": 7,
         "input": { "text": "{\"amount\":17}", "bytes": 13 }, "cli": "",
         "actions": {
-            "suspend": permit, "resume": permit, "terminate": permit, "restart": permit,
+            "suspend": permit, "resume": permit, "cancel": permit, "terminate": permit, "restart": permit,
             "rewind": permit, "reopen": permit, "raiseEvent": permit, "purge": permit, "retry": permit,
         },
     });

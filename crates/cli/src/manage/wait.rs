@@ -107,15 +107,16 @@ pub(super) async fn ended(api: &Api, path: &str) -> Result<bool, Failure> {
     Ok(instance.row.status.is_terminal())
 }
 
-/// Waits until an instance has reached `goal`, and prints it.
-pub(super) async fn until(
+/// Reads an instance until `reached` returns whether it is as wanted, and returns both. With `skips_time`, a development server
+/// skips the timers that the instance waits for.
+pub(super) async fn poll(
     api: &Api,
     id: &str,
-    goal: Goal,
+    reached: impl Fn(&Orchestration) -> Option<bool>,
+    skips_time: bool,
     timeout: Option<Duration>,
-    output: Output,
     session: &mut Session<'_>,
-) -> Result<Outcome, Failure> {
+) -> Result<(Orchestration, bool), Failure> {
     let path = api.in_hub(&["orchestrations", id]);
     let interval = session.look_interval;
     let looking = async {
@@ -130,11 +131,11 @@ pub(super) async fn until(
             let looked = api.get::<Orchestration>(&path, &[]).await;
             match looked {
                 Ok(instance) => {
-                    if let Some(as_wanted) = goal.reached(instance.row.status) {
+                    if let Some(as_wanted) = reached(&instance) {
                         return Ok((instance, as_wanted));
                     }
                     // Polling does not make a server skip time, because the dashboard polls too.
-                    if instance.skips_time == Some(true) && !matches!(goal, Goal::Started) {
+                    if instance.skips_time == Some(true) && skips_time {
                         let completion = format!("{path}/completion");
                         api.waiting(Duration::MAX).text(&completion).await?;
                         continue;
@@ -147,8 +148,8 @@ pub(super) async fn until(
             tokio::time::sleep(pause).await;
         }
     };
-    let (instance, as_wanted) = match timeout {
-        None => looking.await?,
+    match timeout {
+        None => looking.await,
         Some(limit) => tokio::time::timeout(limit, looking).await.map_err(|_| {
             let message = phrase!(
                 "{id} did not reach the requested state within {limit}; see `longhaul instance why {id} --hub {hub}`",
@@ -157,8 +158,22 @@ pub(super) async fn until(
                 hub = Phrase::name(api.hub()),
             );
             Failure::new(FailureKind::TimedOut, message.for_terminal())
-        })??,
-    };
+        })?,
+    }
+}
+
+/// Waits until an instance has reached `goal`, and prints it.
+pub(super) async fn until(
+    api: &Api,
+    id: &str,
+    goal: Goal,
+    timeout: Option<Duration>,
+    output: Output,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let reached = |it: &Orchestration| goal.reached(it.row.status);
+    let skips_time = goal != Goal::Started;
+    let (instance, as_wanted) = poll(api, id, reached, skips_time, timeout, session).await?;
     let status = instance.row.status.name();
     let mut text = match &instance.output {
         Some(payload) if as_wanted => match &payload.href {

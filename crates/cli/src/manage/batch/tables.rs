@@ -108,6 +108,12 @@ pub(super) fn planned(
         text.push(format!("{note}\n"));
     }
     match request.action {
+        BatchAction::Cancel if request.force == Some(true) => text.push(
+            "Canceling an instance also cancels its sub-orchestrations. Their calls fail even if they are part of a compensation.\n",
+        ),
+        BatchAction::Cancel => {
+            text.push("Canceling an instance also cancels its sub-orchestrations.\n")
+        }
         BatchAction::Terminate => {
             text.push("Terminating an instance also terminates its sub-orchestrations.\n")
         }

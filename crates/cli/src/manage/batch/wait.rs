@@ -1,4 +1,4 @@
-//! `longhaul batch create --wait`: waits for a job, and then for the instances that it has rewound or restarted.
+//! `longhaul batch create --wait`: waits for a job, and then for the instances that it has canceled, rewound or restarted.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(super) async fn until_ended(
     let mut outcome = None;
     let waiting = async {
         for_job(api, &mut job, session).await?;
-        if job.action.runs_again() && job.done > 0 {
+        if job.action.has_outcome() && job.done > 0 {
             for_instances(api, &job, timeout.is_none(), &mut outcome, session).await;
         }
         Ok::<_, Failure>(())

@@ -1,6 +1,7 @@
 //! `longhaul instance`: lists, shows, starts and changes orchestration instances.
 
 mod attention;
+mod cancel;
 pub(super) mod change;
 mod explain;
 mod read;
@@ -76,9 +77,16 @@ pub enum InstanceCommand {
     },
     /// Suspend an instance until it is resumed
     Suspend(Reasoned),
-    /// Resume a suspended instance
+    /// Resume a suspended instance, or withdraw a cancellation that is ignored or deferred
     Resume(Reasoned),
+    /// Cancel an instance and its sub-orchestrations, and let their code clean up
+    ///
+    /// The calls that the instance is waiting for fail once they have stopped running, so its `catch` and `finally` blocks
+    /// run. Later calls run normally. To cancel many instances, use `longhaul batch create --op cancel`.
+    Cancel(cancel::CancelArgs),
     /// Terminate an instance and its sub-orchestrations, or stop the work that a finished instance has left
+    ///
+    /// The instance's `catch` and `finally` blocks do not run. To let it clean up, use `longhaul instance cancel` instead.
     Terminate {
         /// The instance, and the reason
         #[command(flatten)]
@@ -115,6 +123,8 @@ pub enum InstanceCommand {
         yes: bool,
     },
     /// Skip the retry backoff and dispatch parked or held work immediately
+    ///
+    /// If the instance's code has ignored a cancellation, this offers the cancellation to the deployed code again.
     Retry {
         /// The instance
         #[command(flatten)]
@@ -349,6 +359,7 @@ pub(super) async fn execute(
         InstanceCommand::Versions(args) => versions::execute(args, session).await,
         InstanceCommand::Causes(args) => explain::causes(args, session).await,
         InstanceCommand::Compare { named, other } => explain::compare(named, &other, session).await,
+        InstanceCommand::Cancel(args) => cancel::execute(args, session).await,
         InstanceCommand::Terminate {
             reasoned,
             keep_children,

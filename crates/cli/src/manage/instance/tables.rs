@@ -6,6 +6,7 @@ use longhaul_http_types::{
 };
 
 use super::super::rewind::event_names;
+use super::cancel;
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::text::{cut, lasted, one_line, or_dash, readable};
@@ -70,7 +71,7 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
     )
 }
 
-/// Returns why an instance needs attention and the error that it is retrying, or the cause of its failure.
+/// Returns why an instance needs attention and the error that it is retrying, or the cause of its failure, or else its cancellation.
 fn problem(row: &OrchestrationRow) -> String {
     match (&row.attention, &row.last_error) {
         (Some(attention), Some(error)) if attention.name == error.step => {
@@ -82,6 +83,7 @@ fn problem(row: &OrchestrationRow) -> String {
             .cause
             .clone()
             .or(row.failure.clone())
+            .or_else(|| Some(cancel::in_short(row.cancellation.as_ref()?).to_owned()))
             .unwrap_or_default(),
     }
 }
@@ -130,6 +132,11 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
         instance
             .continued_at
             .map(|at| format!("as new, last at {}", when(at))),
+    );
+    let cancellation = row.cancellation.as_ref();
+    add(
+        "canceled",
+        cancellation.map(|it| cancel::details(it, clock)),
     );
     if let Some(intervention) = &instance.intervention {
         let (label, text) = intervened(intervention, clock);

@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn settings_are_read_and_mistakes_are_located() {
-        let text = "[queues.payments]\nmax_deliveries = 5\ntenant_rate = \"1/s\"\n[queues.payments.tenants.acme]\nweight = 2\n";
+        let text = "[queues.payments]\nmax_deliveries = 5\nuncancelable = true\ntenant_rate = \"1/s\"\n[queues.payments.tenants.acme]\nweight = 2\n";
         let payments = parse(text)
             .expect("valid")
             .remove("payments")
@@ -58,6 +58,7 @@ mod tests {
             (payments.max_deliveries, payments.tenant_rate.as_deref()),
             (Some(5), Some("1/s"))
         );
+        assert_eq!(payments.uncancelable, Some(true));
         assert_eq!(
             payments.tenants.expect("it has one")["acme"].weight,
             Some(2)

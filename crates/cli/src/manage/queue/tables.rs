@@ -151,6 +151,10 @@ pub(super) fn one(queue: &Queue, clock: &Clock) -> Document {
         ("priority", number(settings.priority)),
         ("timeout", settings.timeout.clone()),
         ("max deliveries", number(settings.max_deliveries)),
+        (
+            "uncancelable",
+            (settings.uncancelable == Some(true)).then(|| "yes".to_owned()),
+        ),
         ("tenants by", settings.tenant.clone()),
         (
             "each tenant",
