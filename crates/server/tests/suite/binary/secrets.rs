@@ -254,6 +254,16 @@ impl Planted {
                 json!({ "reason": payload("termination") }),
             ),
             (
+                "second input",
+                "orchestrations",
+                json!({ "name": "Flow", "instanceId": "b", "input": payload("second input") }),
+            ),
+            (
+                "cancellation",
+                "orchestrations/b/cancel",
+                json!({ "reason": payload("cancellation") }),
+            ),
+            (
                 "signal",
                 "entities/@counter@a/signal",
                 json!({ "operation": "add", "input": payload("signal") }),

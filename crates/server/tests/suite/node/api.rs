@@ -2,6 +2,7 @@
 
 mod batches;
 mod caller_traces;
+mod cancellations;
 mod compensations;
 mod counts;
 mod numbers;

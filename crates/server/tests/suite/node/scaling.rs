@@ -186,7 +186,7 @@ async fn wrong_triggers_are_rejected_with_what_to_change() {
 }
 
 /// Starts three nodes that are one cluster.
-async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> {
+pub(super) async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> {
     let mut held = Vec::new();
     let mut peers = Vec::new();
     for nth in 1..=dirs.len() {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use http::Method;
+use http::{Method, StatusCode};
 use longhaul_client::Reach;
 use longhaul_config::Anonymous;
 use longhaul_proto::sidecar::ExecutionTerminatedEvent;
@@ -136,6 +136,63 @@ async fn every_way_to_end_or_replace_an_instance_names_the_person() {
     }
     post("orchestrations/restarted/purge", json!({})).await;
     has("purge", "restarted").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_way_to_cancel_an_instance_needs_manage_and_names_the_person() {
+    const HUB: &str = "/api/v1/hubs/default";
+    let audit = AuditFile(new_dir());
+    let node = Guarded::start(|config| config.auth.audit_file.0 = Some(audit.path())).await;
+    let shop = node.key("shop", "client", &["default"], None).await;
+    let support = node.key("support", "contributor", &["default"], None).await;
+    let client = node.client(&shop, "default").await;
+    let ways = [
+        (
+            "route",
+            format!("{HUB}/orchestrations/route/cancel"),
+            json!({}),
+        ),
+        (
+            "event",
+            format!("{HUB}/orchestrations/event/raise-event"),
+            json!({ "name": "Longhaul.Cancel" }),
+        ),
+        (
+            "azure",
+            "/v1/taskhubs/orchestrations/azure/history".to_owned(),
+            json!({ "eventRaised": { "name": "longhaul.cancel" } }),
+        ),
+        (
+            "job",
+            format!("{HUB}/batches"),
+            json!({ "action": "cancel", "instanceIds": ["job"] }),
+        ),
+    ];
+    for (id, path, body) in ways {
+        start_instance(&client, id).await.expect("allowed");
+        let post = async |key: &str| {
+            node.ask(Some(key), Method::POST, &path, Some(body.clone()))
+                .await
+        };
+        let (status, response) = post(&shop).await;
+        assert_eq!(status, StatusCode::FORBIDDEN, "{id}: {response}");
+        audit
+            .has(&[("subject", "shop"), ("message", "refusal")])
+            .await;
+        let (status, response) = post(&support).await;
+        assert!(status.is_success(), "{id}: {response}");
+        let line = [
+            ("subject", "support"),
+            ("action", "cancel"),
+            ("instance", id),
+            ("outcome", "ok"),
+        ];
+        audit.has(&line).await;
+        let path = format!("{HUB}/orchestrations/{id}");
+        let instance = node.as_admin(Method::GET, &path, Value::Null).await;
+        let by = instance["cancellation"]["by"].as_str().unwrap_or_default();
+        assert!(by.contains("support"), "{instance}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,7 +12,7 @@ use longhaul_proto::sidecar::{
 use serde_json::{Value, json};
 
 use super::Guarded;
-use crate::node::support::{channel, until};
+use crate::node::support::{channel, next_turn, until};
 
 /// Part of every payload and error message. It has only letters, because causes replace numbers.
 const MARK: &str = "zebrafish";
@@ -181,6 +181,58 @@ async fn an_operator_finds_the_instances_of_each_problem() {
             "{whole}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_sees_a_cancellation_but_not_its_reason() {
+    let on_call = OnCall::start().await;
+    let (node, orchestrations) = (&on_call.node, format!("{HUB}/orchestrations"));
+    let client = node.client(&node.admin, "default").await;
+    let mut stream = client
+        .work_items(Default::default())
+        .await
+        .expect("allowed");
+    let mut idle = async || {
+        let (instance_id, completion_token) = next_turn(&mut stream).await.expect("a turn");
+        let response = OrchestratorResponse {
+            instance_id,
+            completion_token,
+            ..OrchestratorResponse::default()
+        };
+        client
+            .complete_orchestration(response)
+            .await
+            .expect("accepted");
+    };
+    let start = json!({ "name": "Pay", "instanceId": "canceled" });
+    node.as_admin(Method::POST, &orchestrations, start).await;
+    idle().await;
+    let check = async |state: &str| {
+        let [list, whole] = on_call
+            .both(&format!("{orchestrations}?q=id:canceled%20canceled:true"))
+            .await;
+        assert_eq!(list["items"][0]["cancellation"]["state"], state, "{list}");
+        assert_eq!(whole["items"][0]["cancellation"]["reason"], MARK);
+        let [_, whole] = on_call
+            .both(&format!("{orchestrations}/canceled/why"))
+            .await;
+        assert!(whole.to_string().contains(MARK), "{whole}");
+        for path in [
+            &format!("{HUB}/attention"),
+            "/api/v1/overview",
+            "/api/v1/health",
+        ] {
+            on_call.both(path).await;
+        }
+    };
+    let cancel = format!("{orchestrations}/canceled/cancel");
+    node.as_admin(Method::POST, &cancel, json!({ "reason": MARK }))
+        .await;
+    idle().await;
+    check("ignored").await;
+    let terminate = format!("{orchestrations}/canceled/terminate");
+    node.as_admin(Method::POST, &terminate, json!({})).await;
+    check("finished").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
