@@ -164,7 +164,7 @@ const START: Rule = Needs::hub(&[Right::Start]).audited(IfItChanges);
 const WORK: Rule = Needs::hub(&[Right::Work]).audited(IfRejected);
 const OBSERVE: Rule = Needs::cluster(&[Right::Observe]).audited(IfRejected);
 
-/// Events that are raised need `start`, and those that suspend, resume or terminate need `manage`.
+/// Events that are raised need `start`, and those that cancel, suspend, resume or terminate need `manage`.
 const ADD_EVENTS: Rule = Needs::hub(&[Right::Start, Right::Manage])
     .by_content()
     .audited(IfItChanges);

@@ -143,6 +143,7 @@ mod tests {
             tags: None,
             parent: None,
             ties: None,
+            cancellation: None,
         }
     }
 

@@ -195,7 +195,12 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     (
         "POST",
         "/api/v1/hubs/{hub}/orchestrations/{id}/raise-event",
-        START,
+        ADD_EVENTS,
+    ),
+    (
+        "POST",
+        "/api/v1/hubs/{hub}/orchestrations/{id}/cancel",
+        manage("cancel"),
     ),
     (
         "POST",

@@ -29,7 +29,7 @@ pub const RPCS: &[Service] = &[
             ("GetInstance", READ),
             ("WaitForInstanceStart", READ),
             ("WaitForInstanceCompletion", READ),
-            ("RaiseEvent", START),
+            ("RaiseEvent", ADD_EVENTS),
             ("TerminateInstance", manage("terminate")),
             ("SuspendInstance", manage("suspend")),
             ("ResumeInstance", manage("resume")),

@@ -2,10 +2,11 @@
 
 use futures::future::join_all;
 use longhaul_auth::Right;
+use longhaul_engine::cancel::{is_event, reason_in};
 use longhaul_engine::client_messages::{ClientMessage, Content};
 use longhaul_engine::entity::Caller;
 use longhaul_engine::message::{Message, MessageBody};
-use longhaul_engine::{Command, InstanceKey};
+use longhaul_engine::{Command, EventObstacle, InstanceKey, Reply};
 use longhaul_proto::backend::v1::{
     AddEventRequest, AddEventResponse, AddEventsRequest, AddEventsResponse,
 };
@@ -19,7 +20,7 @@ use tonic::{Request, Status};
 use crate::caller::{Audit, Rights};
 use crate::from_proto::{self, Signal};
 use crate::status::{self, Repeat};
-use crate::task_hub_service::{TaskHubService, rewind_instance, start_instance};
+use crate::task_hub_service::{TaskHubService, cancel, rewind_instance, start_instance};
 use crate::validation::fields::{ADD_EVENT, ADD_ID};
 
 pub(super) async fn one(
@@ -108,6 +109,9 @@ async fn add(
         };
         return propose(service, &key, audit.name_caller(steer), Repeat::Doubles).await;
     }
+    if matches!(&event.event_type, Some(EventType::EventRaised(it)) if is_event(&it.name)) {
+        return add_cancellation(service, (rights, audit), &key, instance, event).await;
+    }
     rights.need(Right::Start, "raising an event")?;
     match event.event_type.clone() {
         Some(EventType::ExecutionStarted(started)) => {
@@ -171,6 +175,33 @@ async fn add(
             post(service, &key, posted).await
         }
     }
+}
+
+/// Cancels an instance, unless the event is addressed to an earlier execution.
+async fn add_cancellation(
+    service: &TaskHubService,
+    caller: (Rights, &Audit),
+    key: &InstanceKey,
+    instance: OrchestrationInstance,
+    event: HistoryEvent,
+) -> Result<(), Status> {
+    let (now, limits) = (
+        service.dependencies.clock.now(),
+        &service.limits_in(key.hub),
+    );
+    let (posted, _) = from_proto::posted(instance, Some(event), now, limits)?;
+    if let Some(execution) = posted.execution.filter(|_| caller.0.has(Right::Manage)) {
+        let view = service.dependencies.router.client(key).view(key).await;
+        let view = view.map_err(|error| status::of_read_error(&error))?;
+        if view.is_some_and(|it| it.execution != execution) {
+            return status::of_reply(Reply::NotRaised(EventObstacle::OtherExecution), &key.id);
+        }
+    }
+    let reason = match &posted.content {
+        Content::Event(event) => reason_in(event).flatten(),
+        _ => None,
+    };
+    cancel::call(service, caller, (key, reason), |it| it).await
 }
 
 /// Sends a message to an instance or entity. An event that could be neither delivered nor kept is rejected. All other messages are

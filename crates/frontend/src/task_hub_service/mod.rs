@@ -4,6 +4,7 @@
 //! are no spans, maps or additional boxes on this path, so that a call costs little more than the transport.
 
 mod abandon;
+pub(crate) mod cancel;
 pub(crate) mod clean_entity_storage;
 mod complete_activity_task;
 mod complete_entity_task;

@@ -1,9 +1,13 @@
-//! RaiseEvent: puts an external event into an instance's inbox.
+//! RaiseEvent: puts an external event into an instance's inbox, or [cancels](cancel) the instance.
 
+use longhaul_auth::Right;
+use longhaul_engine::Command;
+use longhaul_engine::cancel::{is_event, reason_in};
 use longhaul_proto::sidecar::{RaiseEventRequest, RaiseEventResponse};
 use tonic::{Request, Status};
 
-use super::TaskHubService;
+use super::{TaskHubService, cancel};
+use crate::caller::{Audit, Rights};
 use crate::from_proto;
 use crate::rpc::Rpc;
 use crate::status::{self, Repeat};
@@ -18,10 +22,20 @@ pub(super) async fn call(
     let dependencies = &service.dependencies;
     let hub = service.hub(request.metadata()).await?;
     let name = service.name_of(Rpc::RaiseEvent, hub, &request);
+    let rights = Rights::of(&request);
+    let audit = is_event(&request.get_ref().name).then(|| Audit::of(&request));
+    if audit.is_none() {
+        rights.need(Right::Start, "raising an event")?;
+    }
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
     let limits = &service.limits_in(hub);
     let command = from_proto::raise_event(key.clone(), request, dependencies.clock.now(), limits)?;
+    if let (Some(audit), Command::RaiseEvent { event, .. }) = (audit, &command) {
+        let target = (&key, reason_in(event).flatten());
+        cancel::call(service, (rights, &audit), target, |it| name.of(it)).await?;
+        return Ok(RaiseEventResponse {});
+    }
     let client = dependencies.router.client(&key);
     let reply = client
         .propose(name.of(command))

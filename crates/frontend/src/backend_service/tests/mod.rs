@@ -1,5 +1,6 @@
 //! Tests clients that compute turns, on a node in memory.
 
+mod cancellations;
 mod deliveries;
 mod entities;
 mod events;
