@@ -12,6 +12,7 @@
 
 mod backups;
 mod bucket;
+mod cancellations;
 mod costs;
 mod host;
 mod long_faults;
@@ -34,6 +35,7 @@ mod upgrade;
 mod waiting_work;
 
 pub use backups::{loses_objects, run_with_backup, sets_clocks_often};
+pub use cancellations::run_with_cancellations;
 pub use costs::{Costs, costs};
 pub use long_faults::run_long;
 pub use long_plan::{LongFault, is_single_node};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use longhaul_frontend::{Config, Dependencies, Server};
+use longhaul_frontend::{CommitInterceptor, Config, Dependencies, Server};
 use longhaul_node::hubs::HubsOverRpc;
 use longhaul_partition::Randomness;
 use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
@@ -48,8 +48,11 @@ impl Frontend {
             payload_limits: node.payload_limits.clone(),
             config: Config::default(),
         };
-        let interceptor = Arc::new(recorder.clone());
-        let service = longhaul_frontend::service_with(dependencies, Some(interceptor));
+        let interceptor: Arc<dyn CommitInterceptor> = Arc::new(recorder.clone());
+        let service = longhaul_frontend::service_with(
+            dependencies,
+            world.plan().records_work.then_some(interceptor),
+        );
         Self {
             stub: Stub::new(service),
             router: node.router.clone(),

@@ -223,7 +223,7 @@ fn components(world: &World, process: ProcessId, config: &Config, machine: &Mach
                 limits: limits.clone(),
                 payload_limits: payload_limits.clone(),
                 start_trace_percent: 0,
-                interceptor: Some(recorder.clone()),
+                interceptor: world.plan().records_work.then(|| recorder.clone() as _),
             };
             WorkerProtocol {
                 encoder: recorder,

@@ -83,6 +83,8 @@ pub struct Plan {
     pub without_tokens: bool,
     /// Whether workers often report a code mismatch until the faults end, and the task hub holds such work.
     pub has_mismatches: bool,
+    /// Whether work items and completions are in the trace. They are not if a run has workers of its own.
+    pub records_work: bool,
 }
 
 /// A special treatment of one instance.
@@ -325,6 +327,7 @@ impl Plan {
             index_slice_rows: [1, 3, 2_048][(seed % 3) as usize],
             without_tokens: false,
             has_mismatches: false,
+            records_work: true,
         }
     }
 }

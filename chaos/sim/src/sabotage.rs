@@ -74,6 +74,8 @@ pub enum Sabotage {
     IgnoredOverlapPolicy,
     /// Cron schedules skip the runs that they should queue.
     SkippedInsteadOfQueued,
+    /// The lease of a step of a saga ends while the step is running.
+    ForgottenLease,
     /// A query leaves out a row between two pages.
     SkippedRow,
     /// An export resumes after the newest instance that any partition has returned.

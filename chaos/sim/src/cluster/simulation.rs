@@ -68,6 +68,16 @@ pub fn run_with_mismatches(seed: u64, sabotage: Sabotage, echo: bool) -> Outcome
 }
 
 pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: bool) -> Outcome {
+    run_with((plan, work), sabotage, echo, Simulation::run)
+}
+
+/// Lets `run` drive a simulation. It returns the digests of the partitions' states at the end.
+pub(super) fn run_with(
+    (plan, work): (ClusterPlan, Plan),
+    sabotage: Sabotage,
+    echo: bool,
+    run: impl FnOnce(&mut Simulation) -> Vec<u128>,
+) -> Outcome {
     if echo {
         eprintln!("{plan:#?}\n{work:#?}");
     }
@@ -76,7 +86,7 @@ pub(super) fn run_plan(plan: ClusterPlan, work: Plan, sabotage: Sabotage, echo: 
     let clock = SimClock::following(time.clone(), 0);
     let world = World::without_machines(work, sabotage, echo, clock);
     panics::watch();
-    let states = Simulation::new(world.clone(), plan, time).run();
+    let states = run(&mut Simulation::new(world.clone(), plan, time));
     let (trace, moments) = world.trace();
     let mut disk = xxhash_rust::xxh3::Xxh3::new();
     for machine in world.machines() {

@@ -163,6 +163,9 @@ impl Recorder {
 impl Encoder for Recorder {
     fn encode(&self, claimed: &Claimed) -> Result<Bytes, String> {
         let encoded = RemoteEncoder.encode(claimed)?;
+        if !self.world.plan().records_work {
+            return Ok(encoded);
+        }
         let item = WorkItem::decode(encoded.clone()).map_err(|error| error.to_string());
         if let Err(problem) = item.and_then(|item| self.hand_out(item, true)) {
             self.world.broken("work items can be read", problem);

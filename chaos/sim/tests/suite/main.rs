@@ -8,6 +8,7 @@
 //! the rest        fixed seeds: determinism, bugs that were found, and costs
 //! ```
 
+mod cancellations;
 mod cluster;
 mod common;
 mod costs;
