@@ -179,6 +179,14 @@ fn stream(node: NodeId, draining: bool, view: StreamView) -> wire::WorkerStream 
         credential_expired: !draining && view.expired,
         runs_schedules: Some(view.spec.capabilities.extensions.schedules),
         unresponsive: view.unresponsive,
+        occupied: view.occupied.count,
+        oldest_occupied: Vec::from_iter(view.occupied.oldest.iter().map(|(id, age)| {
+            wire::OccupiedSlot {
+                instance: id.as_str().to_owned(),
+                age_ms: super::view::milliseconds(*age),
+            }
+        })),
+        released: view.occupied.is_released,
         unread_ms: view.unread_for.map(super::view::milliseconds),
     }
 }

@@ -3,6 +3,7 @@
 
 mod blocked;
 mod held;
+mod hung;
 mod idle_workers;
 mod prefetch;
 
@@ -100,7 +101,8 @@ pub(super) fn findings(
         .chain(unaccepted(name, hub, now_ms))
     });
     let beside_idle = names.iter().flat_map(|(id, name)| {
-        let found = idle_workers::findings(work, *id, name);
+        let mut found = hung::findings(work, *id, name);
+        found.extend(idle_workers::findings(work, *id, name));
         found.into_iter().chain(prefetch::finding(work, *id, name))
     });
     let held = names
@@ -376,8 +378,13 @@ fn unresponsive(hub_name: &str, hub: &OfHub<'_>) -> Option<wire::Finding> {
             workers,
             held
         ),
-        "if the worker process is frozen, kill it to redeliver its work items immediately; otherwise they are \
-         redelivered after grpc.busy_timeout",
+        phrase!(
+            "if the worker process is frozen, kill it or run `longhaul worker release {id} --node {node} --hub {name}` to redeliver its \
+             work items immediately; otherwise they are redelivered after grpc.busy_timeout",
+            id = Phrase::name(streams::label(hub.unresponsive[0])),
+            node = Phrase::value(hub.unresponsive[0].node),
+            name,
+        ),
     ))
 }
 

@@ -24,9 +24,11 @@ mod completion;
 mod components;
 mod events;
 mod extended_sessions;
+mod heartbeats;
 mod held_items;
 mod ready_work;
 mod redelivery;
+mod releasing;
 mod responses;
 mod slow_workers;
 mod superseded;
@@ -48,9 +50,9 @@ use crate::lease::{Lease, Stalls};
 use crate::queue::tracker::ItemState;
 use crate::queue::{End, Entry, ReadyQueue};
 use crate::{
-    Backlogs, BatchLimits, Class, EarlyTurns, Effects, FlowControl, Holds, Item, ItemTracker,
-    LeaseTable, LedPartition, Paging, ReadyCounts, Recorder, RedeliveryPolicy, Tokenless, Tokens,
-    WorkKind,
+    Backlogs, BatchLimits, Class, EarlyTurns, Effects, FlowControl, Heartbeats, Holds, Item,
+    ItemTracker, LeaseTable, LedPartition, Paging, ReadyCounts, Recorder, RedeliveryPolicy,
+    Tokenless, Tokens, WorkKind,
 };
 
 /// The work items of one partition, at its leader.
@@ -66,6 +68,7 @@ pub struct Dispatcher {
     pub(crate) stalls: Stalls,
     /// The items that are held because of a code mismatch.
     pub(crate) holds: Holds,
+    pub(crate) heartbeats: Heartbeats,
     /// The limits of task queues.
     pub(crate) flow_control: FlowControl,
     /// Sizes of the next batches of entities whose batches were lost.
@@ -147,6 +150,7 @@ impl Dispatcher {
             leases: LeaseTable::new(leader_term.number),
             stalls: Stalls::default(),
             holds: Holds::new(leader_term.range),
+            heartbeats: Heartbeats::default(),
             flow_control: FlowControl::default(),
             batch_limits: BatchLimits::default(),
             early: EarlyTurns::default(),
@@ -317,6 +321,7 @@ impl Dispatcher {
         }
         self.tokenless.note_ended(&lease);
         self.flow_control.note_item(&lease.item);
+        self.heartbeats.note_ended(&lease, &self.tracker);
         Some(lease)
     }
 }

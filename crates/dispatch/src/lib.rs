@@ -18,6 +18,7 @@
 //! | [`Paging`] | which waiting items are in memory |
 //! | [`LeaseTable`] | leases, and the slots of their streams |
 //! | [`Holds`] | the items that the deployed code cannot run |
+//! | `Heartbeats` | the latest heartbeats of running activities |
 //! | [`FlowControl`] | the gates of task queues, and what counts against their limits |
 //! | [`Tokenless`] | the responses of workers that echo no completion tokens |
 //! | [`Recorder`] | statistics |
@@ -37,10 +38,12 @@ mod extensions;
 mod fan_out;
 mod filters;
 mod flow_control;
+mod heartbeats;
 mod holds;
 mod idle_check;
 mod lease;
 mod load_item;
+mod occupied;
 mod pacing;
 mod paging;
 mod profile;
@@ -67,6 +70,8 @@ pub use eligibility::{Blocked, BlockedWork, Capacity, HasWorker};
 pub use extensions::{Extensions, SCHEDULE_ENTITY, wakes_schedule};
 pub use filters::{ANY_ENTITY, Filters, NameFilter, WorkSelector};
 pub use flow_control::{Failure, FailureCause, FlowControl, HubGate, deadlocks, instant};
+use heartbeats::Heartbeats;
+pub use heartbeats::{Heartbeat, HeartbeatSender, LastHeartbeat};
 pub use holds::Holds;
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
 use lease::batch_limits::BatchLimits;
@@ -80,6 +85,7 @@ pub use lease::{AbandonDelay, Asked, BegunTurn, LeaseId, LeaseTable, PartialTooL
 use longhaul_engine::InstanceKey;
 pub use longhaul_types::WorkKind;
 use longhaul_waiting::ItemId;
+pub use occupied::{OccupiedSlots, Responded};
 pub use pacing::ThreadPool;
 pub use paging::{Pager, Paging};
 pub use profile::Profile;

@@ -54,7 +54,7 @@ pub(crate) enum Spare {
 
 impl Spare {
     pub(crate) fn of(queues: &HubQueues) -> Self {
-        if queues.all().any(|it| it.definition.timeout.is_some()) {
+        if queues.all().any(|it| it.definition.times_out()) {
             Self::None
         } else if queues.all().len() > 0 {
             Self::Few
@@ -105,6 +105,8 @@ pub(crate) struct Pace {
     threads: [u32; 3],
     /// The highest count so far. While a round finds fewer, some threads are still occupied.
     most_threads: u32,
+    /// Number of [occupied](crate::occupied) slots. Their threads are not among `threads`.
+    occupied: u32,
     responses: [RecentResponses; 3],
     probing: Probing,
 }
@@ -118,6 +120,7 @@ impl Pace {
             spare: Spare::None,
             threads: [0; 3],
             most_threads: 0,
+            occupied: 0,
             responses: [RecentResponses::new(now); 3],
             probing: Probing::new(last_round, now),
         }
@@ -127,6 +130,22 @@ impl Pace {
     pub(crate) fn set_spare(&mut self, spare: Spare, now: Instant) {
         if std::mem::replace(&mut self.spare, spare) != spare {
             self.probing.hurry(now);
+        }
+    }
+
+    /// Sets the number of activities that the worker still runs without a lease.
+    pub(crate) fn set_occupied(&mut self, occupied: u32, now: Instant) {
+        if std::mem::replace(&mut self.occupied, occupied) > occupied {
+            self.probing.hurry(now);
+        }
+    }
+
+    /// Returns the number of slots that are not occupied.
+    fn slots(&self, kind: WorkKind) -> u32 {
+        let limit = self.limits[kind as usize];
+        match kind {
+            WorkKind::Activity => limit.saturating_sub(self.occupied),
+            WorkKind::Orchestration | WorkKind::Entity => limit,
         }
     }
 
@@ -162,7 +181,7 @@ impl Pace {
         // Until it responds to a probe, the worker may not be the SDK for which it is taken, and its threads may never be counted.
         let threads = match self.probing.has_response() {
             true => self.usable_threads(activity),
-            false => self.pool.assumed,
+            false => self.pool.assumed.saturating_sub(self.occupied),
         };
         // Without a slot for probes, further threads would not be found.
         let occupying = threads..self.limits[activity as usize];
@@ -171,13 +190,16 @@ impl Pace {
             && self.responses[activity as usize].count(now) == 0
     }
 
-    /// Returns how many items of a kind the worker has threads for: at least one, and at most its limit.
+    /// Returns how many items of a kind the worker has threads for: at most its limit, and at least one unless slots are occupied.
     fn window(&self, kind: WorkKind, now: Instant) -> u32 {
-        let limit = self.limits[kind as usize];
+        let limit = self.slots(kind);
         if !self.paces(kind) || !self.has_windows() {
             return limit;
         }
         let threads = self.usable_threads(kind);
+        if threads == 0 {
+            return 0;
+        }
         // Long items may end together, too. Only short ones end more often than there are threads.
         let spare = self.responses[kind as usize]
             .count(now)
@@ -191,7 +213,7 @@ impl Pace {
             Spare::None => 1,
             Spare::Few | Spare::Any => self.pool.assumed,
         };
-        self.threads[kind as usize].max(least)
+        self.threads[kind as usize].max(least.saturating_sub(self.occupied))
     }
 
     /// Records that leases have ended. A thread whose item has had no response is not used again until a probe has found it free.
@@ -255,12 +277,14 @@ impl Pace {
     /// Only a stream that a window holds back needs probes. They keep within its limit for activities.
     fn probes_wanted(&self, leased: [u32; 3], now: Instant) -> u32 {
         let is_held_back = |kind: &WorkKind| {
-            (self.window(*kind, now)..self.limits[*kind as usize]).contains(&leased[*kind as usize])
+            (self.window(*kind, now)..self.slots(*kind)).contains(&leased[*kind as usize])
         };
         let threads = WorkKind::ALL.into_iter().filter(is_held_back);
         let threads = threads.map(|kind| self.threads[kind as usize].max(self.pool.assumed));
-        let activity = WorkKind::Activity as usize;
-        let room = self.limits[activity].saturating_sub(leased[activity]);
+        let activity = WorkKind::Activity;
+        let room = self
+            .slots(activity)
+            .saturating_sub(leased[activity as usize]);
         threads
             .max()
             .map_or(0, |it| it.saturating_mul(2).min(PROBES_MAX).min(room))

@@ -273,6 +273,11 @@ impl StreamLeases {
         self.0.lock().held.contains_key(&number)
     }
 
+    /// Returns the lease with this number, unless it has ended.
+    pub(crate) fn get(&self, number: u64) -> Option<StreamLease> {
+        self.0.lock().held.get(&number).cloned()
+    }
+
     /// Returns all leases.
     pub(crate) fn all(&self) -> Vec<StreamLease> {
         self.0.lock().held.values().cloned().collect()

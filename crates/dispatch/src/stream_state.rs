@@ -17,6 +17,7 @@ use super::eligibility::{Capacity, Work};
 use super::fan_out::{FanOutShare, ShortActivities};
 use super::filters::worker_pool;
 use super::idle_check::Idleness;
+use super::occupied::Occupancy;
 use super::pacing::{Ends, Pace};
 use super::waits::Waits;
 use super::worker_streams::Worker;
@@ -157,6 +158,7 @@ pub struct StreamState {
     /// Number of items that it may have now, by kind: its limits, unless it is [paced](crate::pacing).
     windows: [AtomicU32; 3],
     pub(crate) pace: OnceLock<Mutex<Pace>>,
+    pub(crate) occupancy: Occupancy,
     pub(super) suspects: Suspects,
     /// The second in which its worker last responded on this node: with a completion that was committed, or too late.
     pub(super) responded_at: AtomicI64,
@@ -217,6 +219,7 @@ impl StreamState {
             out: Default::default(),
             windows: spec.limits.map(AtomicU32::new),
             pace: OnceLock::new(),
+            occupancy: Occupancy::default(),
             suspects: Suspects::default(),
             responded_at: AtomicI64::new(0),
             stalls: AtomicU32::new(0),
@@ -263,6 +266,19 @@ impl StreamState {
     pub(crate) fn set_windows(&self, pace: &Pace, activities: u32, now: Instant) {
         for (window, size) in self.windows.iter().zip(pace.windows(activities, now)) {
             window.store(size, Ordering::Relaxed);
+        }
+    }
+
+    /// Updates the windows after the number of [occupied](crate::occupied) slots has changed.
+    pub(crate) fn follow_occupancy(&self) {
+        let (occupied, activity) = (self.occupancy.slots(), WorkKind::Activity as usize);
+        if let Some(pace) = self.pace.get() {
+            let (mut pace, now) = (pace.lock(), Instant::now());
+            pace.set_occupied(occupied, now);
+            self.set_windows(&pace, 0, now);
+        } else {
+            let window = self.spec.limits[activity].saturating_sub(occupied);
+            self.windows[activity].store(window, Ordering::Relaxed);
         }
     }
 

@@ -20,6 +20,7 @@ mod fast_path;
 mod from_proto;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
+mod heartbeat;
 mod history_chunks;
 mod hubs;
 mod large_payloads;

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use longhaul_dispatch::{AbandonDelay, Claimed, WorkKind, WorkerStream};
+use longhaul_dispatch::{AbandonDelay, Claimed, Responded, WorkKind, WorkerStream};
 use longhaul_proto::backend::v1::ReleaseOrchestrationWorkItemRequest;
 use longhaul_routing::{CompletionKind, ForwardedCompletion, Router};
 use longhaul_types::HubId;
@@ -109,6 +109,10 @@ async fn give_back(router: Router, hub: HubId, kind: WorkKind, token: String) {
     let Some((client, lease)) = router.by_token(hub, kind, &token) else {
         return;
     };
+    // The lease may have ended already, and the worker will never respond.
+    router
+        .worker_streams()
+        .note_response(&Responded::Lease(lease));
     if let Some(partition) = client.here()
         && partition.abandon(lease, AbandonDelay::None)
     {

@@ -1,15 +1,17 @@
-//! Retries now: fires the timers with which steps back off, offers parked and held work to workers, and forces a turn on request.
+//! Retries now: fires the timers with which steps back off, offers parked and held work to workers, and on request forces a turn or
+//! redelivers a running activity.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use longhaul_dispatch::{ItemStatus, NextMismatch};
+use longhaul_dispatch::{ItemLocation, ItemStatus, NextMismatch};
 use longhaul_engine::attention::Reason;
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{Stored, read, time_of};
 use longhaul_engine::{Command, InstanceKey, Reply};
 use longhaul_http_types::{ErrorCode, Phrase, Retried, Time, phrase};
 use longhaul_partition::Awaited;
+use longhaul_types::Feature;
 
 use crate::api_error::ApiError;
 use crate::render;
@@ -18,6 +20,9 @@ use crate::steps::Run;
 
 /// The action in the audit log when a caller gives up on held work.
 pub(crate) const GIVE_UP: &str = "retry without holding";
+
+/// Maximum number of running activities that an error lists.
+const LISTED_MAX: usize = 10;
 
 /// The timers that may fire before they are due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +59,79 @@ pub(crate) async fn now(
     }
 }
 
+/// Retries the work that may be waiting for another attempt. If there is none, or if `task` names an activity, redelivers a running
+/// activity instead.
+///
+/// # Errors
+/// `failed_precondition` if there is no such work, or if several activities could be meant.
+pub(crate) async fn forced(
+    api: &ApiState,
+    key: &InstanceKey,
+    task: Option<i32>,
+) -> Result<Retried, ApiError> {
+    let task = match task {
+        Some(task) => task,
+        None => match now(api, key, Timers::AfterAnyFailure(None)).await {
+            Err(nothing) if nothing.code() == ErrorCode::FailedPrecondition => {
+                only_running_activity(api, key).await?.ok_or(nothing)?
+            }
+            retried => return retried,
+        },
+    };
+    api.router().require(Feature::ReleasingWork)?;
+    if !api.router().client(key).release_activity(key, task).await? {
+        let message = format!("no worker is running an activity with the task ID {task}");
+        return Err(ApiError::new(ErrorCode::FailedPrecondition, message)
+            .about("task")
+            .hint("run `longhaul instance why` to see what the instance is waiting for"));
+    }
+    Ok(Retried {
+        instance_id: key.id.as_str().to_owned(),
+        steps: 0,
+        parked: 0,
+        mismatched: None,
+        redelivered: Some(1),
+        no_hold: None,
+        replay: None,
+    })
+}
+
+/// Returns the task ID of an instance's running activity, if it has one. Fails if it has several, because repeating the healthy ones
+/// would do harm.
+async fn only_running_activity(api: &ApiState, key: &InstanceKey) -> Result<Option<i32>, ApiError> {
+    let inspection = api.router().client(key).inspect(key).await?;
+    let awaited = inspection.iter().flat_map(|it| &it.awaited);
+    let mut running = Vec::from_iter(awaited.filter_map(|it| match it {
+        Awaited::Activity {
+            task_id,
+            name,
+            standing: Some(status),
+            ..
+        } if matches!(status.location, ItemLocation::Leased(_)) => {
+            Some((status.since, *task_id, name))
+        }
+        _ => None,
+    }));
+    if running.len() <= 1 {
+        return Ok(running.first().map(|(_, task, _)| *task));
+    }
+    running.sort();
+    let listed = running.iter().take(LISTED_MAX).map(|(_, task, name)| {
+        phrase!(
+            "{task} ({name})",
+            task = Phrase::value(task),
+            name = Phrase::name(name)
+        )
+    });
+    let message = "nothing is waiting for a retry, and several activities are running";
+    Err(ApiError::new(ErrorCode::FailedPrecondition, message)
+        .about("task")
+        .hint(phrase!(
+            "to redeliver one, pass its task ID as --task, or as \"task\"; these have run the longest: {listed}",
+            listed = Phrase::join(listed, ", ")
+        )))
+}
+
 /// Retries only the work that is held because of a code mismatch. The status of the instance does not matter, because activities
 /// still run after it has been suspended or has ended.
 ///
@@ -73,6 +151,7 @@ pub(crate) async fn held(
         steps: 0,
         parked: 0,
         mismatched: Some(mismatched),
+        redelivered: None,
         no_hold: (next == NextMismatch::Fails).then_some(true),
         replay: None,
     })
@@ -195,6 +274,7 @@ async fn hasten(
         steps,
         parked,
         mismatched: redeliver_held(api, key, NextMismatch::Holds).await?,
+        redelivered: None,
         no_hold: None,
         replay: None,
     };

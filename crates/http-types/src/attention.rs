@@ -193,7 +193,7 @@ impl AttentionReason {
                 name,
             ),
             Self::Hanging => phrase!(
-                "restart the worker to run {name} again; if it normally takes this long, raise attention.hanging_after",
+                "restart the worker to run {name} again; if it normally takes this long, send heartbeats or raise attention.hanging_after",
                 name,
             ),
             Self::IgnoredEvent => "if the name is misspelled, raise the event again with the name that the code waits for".into(),

@@ -109,6 +109,7 @@ finding_kinds! {
     WorkHeld: "work-held", Never;
     WorkMissed: "work-missed", Never;
     WorkerUnresponsive: "worker-unresponsive", Never;
+    WorkerHung: "worker-hung", Never;
     WorkerNotReading: "worker-not-reading", Never;
     WorkerPrefetching: "worker-prefetching", Never;
     ActivityFailing: "activity-failing", Never;

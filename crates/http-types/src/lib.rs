@@ -18,6 +18,7 @@ mod common;
 mod comparison;
 mod entities;
 mod finding_kind;
+mod heartbeats;
 mod history;
 mod hubs;
 mod json_text;
@@ -71,6 +72,7 @@ pub use entities::{
     SignalRequest, StateSize,
 };
 pub use finding_kind::FindingKind;
+pub use heartbeats::{ActivityHeartbeat, Heartbeat};
 pub use history::{History, HistoryEvent, HistoryEventType};
 pub use hubs::{
     ClockAdvance, Confirmation, Hub, HubChange, HubClock, HubCreation, HubList, HubSummary,
@@ -118,7 +120,7 @@ pub use versions::{
 };
 pub use why::{ChainLink, Concern, MismatchKind, Reason, ReasonKind, Why, WorkerRef};
 pub use workers::{
-    Backlog, BacklogRow, Load, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails,
-    WorkerFilters, Workers,
+    Backlog, BacklogRow, Load, NameFilter, OccupiedSlot, OccupiedSlots, ReleaseWorkerRequest,
+    ReleasedWorker, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails, WorkerFilters, Workers,
 };
 pub use zone::{UnknownZone, Zone};

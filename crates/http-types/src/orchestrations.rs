@@ -8,7 +8,8 @@ use utoipa::ToSchema;
 
 use crate::json_text::JsonText;
 use crate::{
-    ActionPermit, Cancellation, Failure, LastError, Payload, RowAttention, Status, Time, WorkerRef,
+    ActionPermit, ActivityHeartbeat, Cancellation, Failure, Heartbeat, LastError, Payload,
+    RowAttention, Status, Time, WorkerRef,
 };
 
 /// One page of the instances that match a filter.
@@ -173,6 +174,9 @@ pub struct Orchestration {
     pub recorded_rewinds: Option<u32>,
     /// External events that a finished instance has not processed. Absent if there are none.
     pub late_events: Option<LateEvents>,
+    /// The running activities that have sent a heartbeat, among the first 200 open ones. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub heartbeats: Vec<ActivityHeartbeat>,
     /// `true` on a development server that skips time while clients wait on the `completion` route. Otherwise absent.
     pub skips_time: Option<bool>,
     /// Actions that the instance currently allows.
@@ -500,6 +504,8 @@ pub struct PendingItem {
     pub attempt: Option<u32>,
     /// Worker that holds the lease.
     pub worker: Option<WorkerRef>,
+    /// The latest heartbeat of a running activity.
+    pub heartbeat: Option<Heartbeat>,
     /// ID of the sub-orchestration.
     pub instance_id: Option<String>,
 }

@@ -48,6 +48,9 @@ pub struct QueueSettings {
     pub priority: Option<u32>,
     /// How long an activity can run on a worker before it fails, such as `2m`.
     pub timeout: Option<String>,
+    /// How long an activity can run without sending a heartbeat before it fails, such as `1m`.
+    #[serde(alias = "heartbeat_timeout")]
+    pub heartbeat_timeout: Option<String>,
     /// An activity fails once it has been lost or abandoned this many times in a row.
     #[serde(alias = "max_deliveries")]
     pub max_deliveries: Option<u32>,

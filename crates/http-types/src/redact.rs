@@ -79,6 +79,7 @@ impl Redact for Reason {
         text(&mut self.text, &mut self.text_parts);
         optional_text(&mut self.advice, &mut self.advice_parts);
         self.error = None;
+        self.heartbeat.iter_mut().for_each(|it| it.progress = None);
     }
 }
 

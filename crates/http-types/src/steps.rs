@@ -134,9 +134,13 @@ pub struct FailedStep {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RetryRequest {
     /// Whether to also fire a timer that follows a failure but does not match a retry policy's
-    /// delays. The code may have handled that failure and be waiting for something else. Default:
-    /// `false`.
+    /// delays. The code may have handled that failure and be waiting for something else. If
+    /// nothing waits for a retry, redelivers the running activity instead, which may then run
+    /// twice. Default: `false`.
     pub force: Option<bool>,
+    /// Task ID of the running activity to redeliver, which is required if several are running.
+    /// Nothing else is retried. Requires `force`.
+    pub task: Option<i32>,
     /// Whether to also have a worker replay the instance, even if it has no new events. This resumes
     /// an instance that stalled under code that has since been rolled back. Default: `false`.
     pub replay: Option<bool>,
@@ -168,6 +172,8 @@ pub struct Retried {
     pub parked: u64,
     /// Number of work items that were held because of a code mismatch and are delivered again. Absent if there were none.
     pub mismatched: Option<u64>,
+    /// Number of running activities that were taken from their workers. Absent if there were none.
+    pub redelivered: Option<u64>,
     /// `true` if these items fail on another mismatch, instead of being held again. Absent otherwise.
     pub no_hold: Option<bool>,
     /// `true` if a replay was requested and is now waiting for a worker. Absent otherwise.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 use utoipa::ToSchema;
 
-use crate::{FailedStep, Phrase, Time, WorkKind};
+use crate::{FailedStep, Heartbeat, Phrase, Time, WorkKind};
 
 /// Explains whether and why an instance or entity is waiting.
 #[skip_serializing_none]
@@ -114,6 +114,8 @@ pub struct Reason {
     pub attempt: Option<u32>,
     /// Worker that holds the lease of the work item.
     pub worker: Option<WorkerRef>,
+    /// The latest heartbeat of a running activity.
+    pub heartbeat: Option<Heartbeat>,
     /// ID of the sub-orchestration, the entity, or the holder of the lock.
     pub instance_id: Option<String>,
     /// Number of connected workers that the reason refers to.

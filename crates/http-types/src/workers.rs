@@ -47,6 +47,53 @@ pub struct Worker {
     /// Number of the worker's activities that failed in the last hour, if it is among the 20
     /// workers with the most failures. Workers without an ID are counted by IP address.
     pub failures: Option<u64>,
+    /// Slots of activities that the worker has not responded to, although the server no longer
+    /// waits for them. They do not count as `used`. Absent if there are none.
+    pub occupied: Option<OccupiedSlots>,
+    /// Whether an operator has released the worker's items. It gets no new work until it has
+    /// responded to all its activities, or is restarted.
+    pub released: Option<bool>,
+}
+
+/// The slots of a worker whose activities have timed out, were terminated or were released, and
+/// have not returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OccupiedSlots {
+    /// Number of slots.
+    pub count: u32,
+    /// Time at which the server stopped waiting for the first of these activities.
+    pub since: Time,
+}
+
+/// A slot whose activity has timed out, was terminated or was released, and has not returned.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OccupiedSlot {
+    /// ID of the activity's instance.
+    pub instance_id: String,
+    /// Time at which the server stopped waiting for the activity.
+    pub since: Time,
+}
+
+/// A request to give a worker's items to other workers.
+#[skip_serializing_none]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReleaseWorkerRequest {
+    /// ID of the node that the worker is connected to. Required if several nodes have a worker with
+    /// the same `stream-` ID.
+    pub node: Option<u64>,
+}
+
+/// Result of releasing a worker's items.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ReleasedWorker {
+    /// ID of the worker.
+    pub id: String,
+    /// Number of its streams.
+    pub streams: u64,
+    /// Number of work items that were taken from it.
+    pub items: u64,
 }
 
 /// A worker and its current work. The worker may have disconnected.
@@ -61,6 +108,9 @@ pub struct WorkerDetails {
     /// Up to 100 work items that the worker holds, oldest first. Absent if a partition could not be
     /// queried.
     pub running: Option<Vec<RunningWork>>,
+    /// The 10 oldest occupied slots of each stream. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub occupied: Vec<OccupiedSlot>,
     /// The worker's activity failures in the last hour, if it is among the 20 workers with the most
     /// failures.
     pub failures: Option<FailingName>,
@@ -97,7 +147,7 @@ pub struct Slots {
     /// Total number of slots.
     pub total: u32,
     /// Number of items that the worker can currently hold, if it has too few threads for all its
-    /// slots.
+    /// slots, or if some of them are occupied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<u32>,
 }

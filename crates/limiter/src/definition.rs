@@ -17,6 +17,7 @@ const NAMES_MAX: usize = 100;
 pub(crate) const NAME_BYTES_MAX: usize = 256;
 const WEIGHT_MAX: u32 = 1_000;
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+const HEARTBEAT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// The settings of a task queue.
@@ -38,6 +39,8 @@ pub struct Definition {
     pub priority: Option<Priority>,
     /// An activity fails if it is at a worker for longer.
     pub timeout: Option<Duration>,
+    /// An activity fails if it is at a worker for longer without a heartbeat.
+    pub heartbeat_timeout: Option<Duration>,
     /// An activity fails if it is lost or abandoned this often in a row.
     pub max_deliveries: Option<u32>,
     /// Whether its activities run and keep their results when their instance is canceled.
@@ -142,6 +145,12 @@ impl Definition {
             .unwrap_or(1)
     }
 
+    /// Returns whether its activities can time out.
+    #[must_use]
+    pub fn times_out(&self) -> bool {
+        self.timeout.is_some() || self.heartbeat_timeout.is_some()
+    }
+
     /// Returns whether its work needs permits.
     #[must_use]
     pub fn needs_limiter(&self) -> bool {
@@ -213,6 +222,15 @@ impl Definition {
             return Err(Invalid::new(
                 "timeout",
                 "the timeout must be between 100ms and 365days, such as 2m",
+            ));
+        }
+        if self
+            .heartbeat_timeout
+            .is_some_and(|it| !(HEARTBEAT_TIMEOUT_MIN..=TIMEOUT_MAX).contains(&it))
+        {
+            return Err(Invalid::new(
+                "heartbeatTimeout",
+                "the heartbeat timeout must be between 1s and 365days, such as 1m",
             ));
         }
         self.check_tenants()

@@ -55,6 +55,7 @@ mod proposer;
 mod rate;
 mod replica;
 mod retention;
+mod running_work;
 mod split;
 mod takeover;
 mod task_queues;

@@ -18,6 +18,7 @@ mod pages;
 mod parked;
 pub(crate) mod propose;
 pub(crate) mod queries;
+mod running_work;
 mod task_queues;
 
 use std::any::Any;
@@ -165,6 +166,9 @@ pub(crate) fn decode(request: Request) -> Result<Box<dyn Received>, Malformed> {
         Request::ListTenants(it) => of::<task_queues::ListTenants>(it),
         Request::ListHolders(it) => of::<holders::ListHolders>(it),
         Request::ListLeased(it) => of::<holders::ListLeased>(it),
+        Request::Heartbeat(it) => of::<longhaul_dispatch::Heartbeat>(it),
+        Request::ReleaseStream(it) => of::<running_work::ReleaseStream>(it),
+        Request::ReleaseActivity(it) => of::<running_work::ReleaseActivity>(it),
         Request::LendSlot(it) => of::<holders::LendSlot>(it),
         Request::OfferParked(it) => of::<parked::OfferParked>(it),
         Request::RetryHeld(it) => of::<code_mismatches::RetryHeld>(it),

@@ -105,6 +105,8 @@ impl CompletionKind {
 pub enum CompletionResult {
     /// The completion was accepted, or is stale. Both are OK for the worker.
     Nothing,
+    /// The lease of the activity had ended, so it may have occupied a slot. That is OK for the worker, too.
+    Late,
     /// The outcome of a completion that a client of BackendService has computed.
     Computed(ComputedOutcome),
     /// The next messages of an extended session, as encoded `HistoryEvent`s. Empty when the session has ended.

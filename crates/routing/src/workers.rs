@@ -1,5 +1,7 @@
 //! Drains and counts the workers of a task hub on all nodes.
 
+mod hung;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -170,6 +172,7 @@ pub(crate) async fn respond(
         Ok(request) if idle_check::is_meant(&request) => {
             idle_check::respond(&worker_streams, caller, request).await
         }
+        Ok(request) if hung::is_meant(&request) => hung::respond(&worker_streams, request),
         Ok(request) => drain_and_list(&worker_streams, request),
         Err(error) => {
             tracing::error!(%error, "could not decode a request about workers");

@@ -62,6 +62,11 @@ features! {
          backfill` are unavailable. A schedule does not wait for a run that you rewind or restart.";
     RewindRemovesStepsAfterEnd: 9, "remove the steps that follow the end of an instance in a rewind",
         "If a worker has started steps after it saw a termination, the reopened instance can fail with a nondeterminism error.";
+    Heartbeats: 9, "use the heartbeats of activities",
+        "Upgraded nodes accept and ignore heartbeats, and `--heartbeat-timeout` is unavailable. A 0.5 node stores a heartbeat as an ordinary \
+         event, so deploy activities that send them after the upgrade.";
+    ReleasingWork: 9, "take running work away from a worker",
+        "`worker release` is unavailable, and `instance retry --force` does not redeliver a running activity.";
     AcknowledgedEvents: 9, "drop only the kept events in a rewind",
         "Completed and terminated instances drop external events without an error, and so do failed ones beyond their \
          [limit](../develop/rewinding.md#events-sent-after-the-failure). `--drop-events` needs `--from`.";

@@ -85,6 +85,11 @@ pub const HTTP: &[(&str, &str, Rule)] = &[
     ("GET", "/api/v1/hubs/{hub}/versions", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/workers", NUMBERS),
     ("GET", "/api/v1/hubs/{hub}/workers/{id}", READ),
+    (
+        "POST",
+        "/api/v1/hubs/{hub}/workers/{id}/release",
+        pause("release worker"),
+    ),
     ("GET", "/api/v1/hubs/{hub}/names", READ),
     // Task queues.
     ("POST", "/api/v1/hubs/{hub}/pause", pause("pause")),

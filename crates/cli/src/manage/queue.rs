@@ -190,6 +190,10 @@ pub struct Settings {
     #[arg(long, value_name = "DURATION", value_parser = text)]
     #[serde(skip_serializing_if = "Option::is_none")]
     timeout: Option<Value>,
+    /// Fail an activity if it runs for longer than this without sending a heartbeat, such as `1m`
+    #[arg(long, value_name = "DURATION", value_parser = text)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    heartbeat_timeout: Option<Value>,
     /// Fail an activity after this many consecutive deliveries are lost or abandoned
     #[arg(long, value_name = "N", value_parser = number)]
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -4,6 +4,7 @@ mod batches;
 mod cancellations;
 mod every;
 mod hubs;
+mod hung;
 mod queues;
 mod reading;
 mod removed;

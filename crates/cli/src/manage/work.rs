@@ -1,9 +1,12 @@
 //! `longhaul worker` and `longhaul backlog`: connected workers and waiting work items.
 
 use clap::Subcommand;
-use longhaul_http_types::{Backlog, NameFilter, WorkKind, Worker, WorkerDetails, Workers};
+use longhaul_http_types::{
+    Backlog, NameFilter, ReleaseWorkerRequest, ReleasedWorker, WorkKind, Worker, WorkerDetails,
+    Workers,
+};
 
-use super::{Api, Watched, shown};
+use super::{Api, Identified, Watched, shown};
 use crate::clock::Clock;
 use crate::document::{Document, Fit};
 use crate::exit_code::{Failure, Outcome};
@@ -14,6 +17,8 @@ use crate::text::{cut, one_line, or_dash};
 
 const CELL_MAX: usize = 80;
 
+const OCCUPIED: &str = "occupied: an activity has not returned after a timeout, termination or release. If it hangs, restart the worker.\n";
+
 /// Subcommands of `longhaul worker`.
 #[derive(Debug, Subcommand)]
 pub enum WorkerCommand {
@@ -21,6 +26,18 @@ pub enum WorkerCommand {
     List(WatchedHub),
     /// Show a worker's current work items and failures
     Get(Watched),
+    /// Give a hung or frozen worker's items to other workers
+    ///
+    /// The server cannot stop the worker, so the items may run twice. The worker gets no new work until it has responded to all its
+    /// activities, or is restarted.
+    Release {
+        /// The worker
+        #[command(flatten)]
+        named: Identified,
+        /// ID of the node that the worker is connected to, if several nodes have a worker with this `stream-` ID
+        #[arg(long, value_name = "ID")]
+        node: Option<u64>,
+    },
 }
 
 pub(super) async fn execute(
@@ -32,6 +49,7 @@ pub(super) async fn execute(
         WorkerCommand::Get(watched) => {
             return watched.show("workers", None, details, session).await;
         }
+        WorkerCommand::Release { named, node } => return release(named, node, session).await,
     };
     let api = Api::open_hub(&target)?;
     let path = api.in_hub(&["workers"]);
@@ -42,6 +60,23 @@ pub(super) async fn execute(
         Ok(shown(&found, table))
     };
     session.show(output, watch, look).await?;
+    Ok(Outcome::Done)
+}
+
+async fn release(
+    Identified { id, target }: Identified,
+    node: Option<u64>,
+    session: &mut Session<'_>,
+) -> Result<Outcome, Failure> {
+    let api = Api::open_hub(&target)?;
+    let path = api.in_hub(&["workers", &id, "release"]);
+    let released: ReleasedWorker = api.post(&path, &ReleaseWorkerRequest { node }).await?;
+    let text = format!(
+        "{}: work items released: {}; the worker gets no new work until it has responded to its activities or is restarted",
+        one_line(&released.id),
+        released.items
+    );
+    session.say(target.target.output, shown(&released, text))?;
     Ok(Outcome::Done)
 }
 
@@ -58,6 +93,15 @@ fn details(worker: &WorkerDetails, clock: &Clock) -> Document {
             first.and_then(|it| it.sdk.clone()).unwrap_or_default(),
         ),
         ("takes", first.map(takes).unwrap_or_default()),
+        (
+            "released",
+            if worker.streams.iter().any(|it| it.released == Some(true)) {
+                "yes"
+            } else {
+                ""
+            }
+            .to_owned(),
+        ),
         (
             "failures",
             failures
@@ -99,6 +143,22 @@ fn details(worker: &WorkerDetails, clock: &Clock) -> Document {
             ));
         }
     }
+    if !worker.occupied.is_empty() {
+        let rows = worker.occupied.iter();
+        let rows = rows.map(|it| vec![it.instance_id.clone(), clock.age(it.since)]);
+        let fit = Fit {
+            optional: &[],
+            names: &[],
+            sentence: None,
+        };
+        document.push("\n");
+        document.push(Document::table(
+            &["OCCUPIED BY", "FOR"],
+            rows.collect(),
+            fit,
+        ));
+        document.push(OCCUPIED);
+    }
     document
 }
 
@@ -133,7 +193,9 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
     let rows = found.items.iter().map(|worker| {
         let slots = |kind| {
             let slots = worker.slots.of(kind);
-            let window = slots.full_window().map(|it| format!(" (max {it})"));
+            let occupied = worker.occupied.filter(|_| kind == WorkKind::Activity);
+            let occupied = occupied.map(|it| format!(" ({} occupied)", it.count));
+            let window = occupied.or_else(|| slots.full_window().map(|it| format!(" (max {it})")));
             format!(
                 "{}/{}{}",
                 slots.used,
@@ -170,16 +232,22 @@ fn workers(found: &Workers, wide: bool, clock: &Clock) -> Document {
         },
     );
     let is_held_back = |it: &Worker| {
-        [it.slots.activity, it.slots.entity]
-            .iter()
-            .any(|it| it.full_window().is_some())
+        (it.occupied.is_none() && it.slots.activity.full_window().is_some())
+            || it.slots.entity.full_window().is_some()
     };
+    if found.items.iter().any(|it| it.occupied.is_some()) {
+        text.push(OCCUPIED);
+    }
     if found.items.iter().any(is_held_back) {
         text.push("max: the worker receives fewer items than it requests because all of its threads are busy.\n".to_owned());
     }
     for worker in found.items.iter().filter(|it| it.draining == Some(true)) {
+        let reason = match worker.released {
+            Some(true) => "its items were released",
+            _ => "it is shutting down or its credential has expired",
+        };
         text.push(format!(
-            "{} gets no new work, because it is shutting down or its credential has expired.\n",
+            "{} gets no new work, because {reason}.\n",
             one_line(&worker.id)
         ));
     }

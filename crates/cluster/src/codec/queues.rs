@@ -81,6 +81,9 @@ fn definition_message(definition: &Definition) -> proto::Queue {
             .map(|(name, it)| (name.clone(), tenant(it)))
             .collect(),
         priority: definition.priority.map(Priority::number),
+        heartbeat_timeout_millis: definition
+            .heartbeat_timeout
+            .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
         timeout_millis: definition
             .timeout
             .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
@@ -113,6 +116,7 @@ fn definition(message: proto::Queue) -> Result<Definition, DecodeFault> {
             .priority
             .map(|it| needed("a priority", Priority::new(it)))
             .transpose()?,
+        heartbeat_timeout: message.heartbeat_timeout_millis.map(Duration::from_millis),
         timeout: message.timeout_millis.map(Duration::from_millis),
         max_deliveries: message.max_deliveries,
         uncancelable: message.uncancelable,
@@ -193,6 +197,7 @@ mod tests {
             )]
             .into(),
             priority: Some(Priority::FIRST),
+            heartbeat_timeout: Some(Duration::from_millis(1_200)),
             timeout: Some(Duration::from_millis(1_500)),
             max_deliveries: Some(4),
             uncancelable: true,

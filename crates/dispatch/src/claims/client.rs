@@ -377,6 +377,7 @@ impl Client {
             }
             Notice::Pushed(pushed) => self.give_back(registry.pushed(node, pushed)),
             Notice::Freed(streams) => {
+                registry.occupy(&streams);
                 // Before the streams are woken, because they may wait for the end of a suspect.
                 let ended = streams.values().flat_map(|freed| &freed.ended);
                 self.0.leases.end(ended.copied());

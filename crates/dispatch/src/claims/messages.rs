@@ -141,6 +141,8 @@ pub struct Freed {
     pub ended: Vec<u64>,
     /// Number of the slots for activities whose worker has not responded, so that it may still run them.
     pub without_response: u32,
+    /// Those of the ended leases whose workers have not responded. Their slots stay occupied.
+    pub occupying: Vec<u64>,
 }
 
 /// Items of one kind that were leased to a stream on its credit.

@@ -437,6 +437,15 @@ impl Registry {
         }
     }
 
+    /// Keeps the slots of the activities that a notice ends without a response.
+    pub(super) fn occupy(&self, streams: &BTreeMap<u64, Freed>) {
+        for (id, freed) in streams.iter().filter(|(_, it)| !it.occupying.is_empty()) {
+            if let Some(stream) = self.streams.get(id) {
+                stream.state.occupy_remote(&self.leases, &freed.occupying);
+            }
+        }
+    }
+
     /// Handles a notice that leases have ended.
     pub(super) fn freed(&mut self, node: NodeId, streams: &BTreeMap<u64, Freed>) {
         let Some(node) = self.nodes.get_mut(&node) else {

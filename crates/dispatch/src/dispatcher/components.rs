@@ -98,14 +98,18 @@ impl Dispatcher {
     pub fn take_queue_work(&mut self, searches_max: usize) -> QueueWork {
         QueueWork {
             sessions: self.flow_control.take_new_sessions(),
-            failures: self.flow_control.take_failures(&self.leases),
+            failures: self
+                .flow_control
+                .take_failures(&self.leases, &self.heartbeats),
             searches: self.flow_control.take_due_searches(searches_max),
         }
     }
 
-    /// Forgets the lanes that have been empty since the last call, and the tokenless responses that are no longer expected.
+    /// Forgets the lanes that have been empty since the last call, the heartbeats of ended leases, and the tokenless responses that are
+    /// no longer expected.
     pub fn sweep(&mut self) {
         self.flow_control.sweep_gates();
+        self.heartbeats.sweep(&self.leases, &self.tracker);
         self.tokenless.expire(&self.tracker);
     }
 

@@ -74,7 +74,13 @@ impl Dispatcher {
     /// Takes an item back from its worker. If the client keeps the lease and has no work, only the lease ends. Returns false if it
     /// has ended already.
     pub fn abandon(&mut self, id: LeaseId, backoff: bool) -> bool {
-        let Some(lease) = self.leases.expect_no_response(id) else {
+        self.leases.expect_no_response(id);
+        self.take_back(id, backoff)
+    }
+
+    /// Does the same, whether or not the worker has responded.
+    pub(super) fn take_back(&mut self, id: LeaseId, backoff: bool) -> bool {
+        let Some(lease) = self.leases.get(id) else {
             self.flow_control.note_late_response(id);
             return false;
         };

@@ -7,7 +7,7 @@ use longhaul_engine::InstanceKey;
 use longhaul_limiter::QueueName;
 
 use super::{FlowControl, instant};
-use crate::{Class, Item, LeaseTable};
+use crate::{Class, Heartbeats, Item, LeaseTable};
 
 /// An activity that has to fail.
 #[derive(Debug)]
@@ -29,8 +29,37 @@ pub struct Failure {
 pub enum FailureCause {
     /// It has been at a worker for this time.
     Timeout(Duration),
+    /// It has sent no heartbeat for this time.
+    HeartbeatTimeout(Duration),
     /// It was lost or abandoned this often in a row.
     Deliveries(u32),
+}
+
+/// The timeouts that apply to a lease.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Timeouts {
+    pub(super) total: Option<Duration>,
+    /// The heartbeat timeout, and since when the lease has had one.
+    pub(super) silence: Option<(Duration, Instant)>,
+}
+
+impl Timeouts {
+    /// Returns when and why an activity fails that was leased at `since`, unless it sends a heartbeat after the one at `heard_at`.
+    pub(super) fn first(
+        self,
+        since: Instant,
+        heard_at: Option<Instant>,
+    ) -> Option<(Instant, FailureCause)> {
+        let total = self.total.map(|it| (since + it, FailureCause::Timeout(it)));
+        let silence = self.silence.map(|(timeout, began)| {
+            let silent_since = heard_at.map_or(began, |it| it.max(began));
+            (
+                silent_since + timeout,
+                FailureCause::HeartbeatTimeout(timeout),
+            )
+        });
+        total.into_iter().chain(silence).min_by_key(|(at, _)| *at)
+    }
 }
 
 impl FlowControl {
@@ -70,18 +99,31 @@ impl FlowControl {
 
     /// Returns the activities that have to fail by now. Those that have timed out no longer count, and stay leased until their
     /// failure or a result is committed.
-    pub fn take_failures(&mut self, leases: &LeaseTable) -> Vec<Failure> {
+    pub(crate) fn take_failures(
+        &mut self,
+        leases: &LeaseTable,
+        heartbeats: &Heartbeats,
+    ) -> Vec<Failure> {
         let now = instant();
-        while let Some(&(deadline, number)) = self.deadlines.first().filter(|(at, _)| *at <= now) {
+        while let Some(&(_, number)) = self.deadlines.first().filter(|(at, _)| *at <= now) {
             self.deadlines.pop_first();
-            if let (Some(counted), Some(lease)) =
-                (self.remove_lease(number), leases.by_number(number))
-            {
-                self.fail(
-                    &lease.item,
-                    &lease.class,
-                    FailureCause::Timeout(deadline - counted.since),
-                );
+            let (Some(counted), Some(lease)) =
+                (self.leases.get_mut(&number), leases.by_number(number))
+            else {
+                self.remove_lease(number);
+                continue;
+            };
+            // Heartbeats do not move the deadline themselves, because one of them can count for thousands of leases.
+            let heard_at = heartbeats.of(lease).map(|it| it.instant);
+            match counted.timeouts.first(counted.since, heard_at) {
+                Some((at, cause)) if at <= now => {
+                    self.remove_lease(number);
+                    self.fail(&lease.item, &lease.class, cause);
+                }
+                later => {
+                    counted.deadline = later.map(|(at, _)| at);
+                    self.deadlines.extend(later.map(|(at, _)| (at, number)));
+                }
             }
         }
         std::mem::take(&mut self.failures)

@@ -10,6 +10,7 @@ use longhaul_engine::{InstanceKey, TableFault, Tables};
 use longhaul_limiter::{Account, QueueName};
 use longhaul_types::{HubId, NodeId, Timestamp};
 
+use super::failures::Timeouts;
 use super::sorting::with_work;
 use super::{FlowControl, instant};
 use crate::lease::{Body, Lease};
@@ -21,7 +22,9 @@ pub(crate) struct CountedLease {
     pub(crate) hub: HubId,
     pub(crate) account: Account,
     pub(crate) since: Instant,
-    deadline: Option<Instant>,
+    pub(super) timeouts: Timeouts,
+    /// When it has to be checked for a timeout.
+    pub(super) deadline: Option<Instant>,
     /// Set once the lease has ended, while the worker still runs the activity.
     pub(crate) voided: Option<Voided>,
 }
@@ -137,15 +140,23 @@ impl FlowControl {
         };
         let (account, since) = (
             selection.account(),
-            before.map_or_else(instant, |it| it.since),
+            before.as_ref().map_or_else(instant, |it| it.since),
         );
         limited.add_running(&account);
-        let timeout = selection
-            .queue
-            .definition
-            .timeout
-            .filter(|_| matches!(lease.item, Item::Activity(..)));
-        let deadline = timeout.map(|it| since + it);
+        let definition = &selection.queue.definition;
+        let timeouts = match lease.item {
+            Item::Activity(..) => Timeouts {
+                total: definition.timeout,
+                // A new heartbeat timeout counts from now, so that it does not fail the running activities at once.
+                silence: definition.heartbeat_timeout.map(|timeout| {
+                    let earlier = before.and_then(|it| it.timeouts.silence);
+                    let unchanged = earlier.filter(|(it, _)| *it == timeout);
+                    unchanged.unwrap_or_else(|| (timeout, instant()))
+                }),
+            },
+            Item::Turn(_) | Item::Batch(_) => Timeouts::default(),
+        };
+        let deadline = timeouts.first(since, None).map(|(at, _)| at);
         self.deadlines.extend(deadline.map(|at| (at, number)));
         self.leases.insert(
             number,
@@ -153,6 +164,7 @@ impl FlowControl {
                 hub,
                 account,
                 since,
+                timeouts,
                 deadline,
                 voided: None,
             },

@@ -208,6 +208,9 @@ impl LeaseTable {
                 effects.woken.push((stream.spec.hub, kind, class));
             }
             self.remove_from_stream(stream.id, number);
+            if lease.owes_response && kind == WorkKind::Activity {
+                stream.occupy(lease.item.key(), lease.id);
+            }
             stream.end_lease(kind, number, !lease.owes_response);
         }
         Some(lease)

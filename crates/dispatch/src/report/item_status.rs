@@ -14,7 +14,7 @@ use longhaul_waiting::{batch_since, turn_since, work};
 use crate::flow_control::ignored_priority;
 use crate::lease::{Body, Lease};
 use crate::queue::tracker::ItemState;
-use crate::{Dispatcher, Item, StreamAddress, WorkKind};
+use crate::{Dispatcher, Item, LastHeartbeat, StreamAddress, WorkKind};
 
 /// The state of a work item.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub struct ItemStatus {
     pub ignored_priority: Option<String>,
     /// Set if it is held because of a code mismatch. It is then queued, unless a worker is trying it.
     pub mismatch: Option<Box<MismatchHold>>,
+    /// The latest heartbeat of a running activity.
+    pub heartbeat: Option<Box<LastHeartbeat>>,
 }
 
 /// The reason why a work item is held.
@@ -146,7 +148,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
     });
     let held_since = mismatch.as_ref().map(|it| it.since);
     let since = dispatcher.tracker.since(item).or(held_since)?;
-    let mut is_taken_over = false;
+    let (mut is_taken_over, mut heartbeat) = (false, None);
     let location = match dispatcher.tracker.state(item) {
         None | Some(ItemState::Queued { .. }) => ItemLocation::Queued,
         Some(ItemState::Delayed { .. }) if mismatch.is_some() => ItemLocation::Queued,
@@ -160,6 +162,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
                 return None;
             }
             is_taken_over = lease.is_some_and(|lease| !dispatcher.leases.is_own(lease.id));
+            heartbeat = lease.and_then(|it| dispatcher.heartbeats.of(it));
             ItemLocation::Leased(lease.and_then(Lease::stream).map(|it| it.address(here)))
         }
     };
@@ -175,6 +178,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         hold,
         ignored_priority: None,
         mismatch: mismatch.map(Box::new),
+        heartbeat: heartbeat.map(|it| Box::new(it.last.clone())),
         is_taken_over,
         is_redelivered: dispatcher.tracker.is_redelivered(item),
         location,
@@ -206,6 +210,7 @@ fn on_disk(
             hold: dispatcher.flow_control.hold_of(item, work, instance),
             ignored_priority: None,
             mismatch: None,
+            heartbeat: None,
         }
     })
 }
@@ -216,6 +221,9 @@ impl ItemStatus {
         self.since = self.since - ahead;
         if let Some(hold) = &mut self.mismatch {
             hold.since = hold.since - ahead;
+        }
+        if let Some(heartbeat) = &mut self.heartbeat {
+            heartbeat.at = heartbeat.at - ahead;
         }
         if let ItemLocation::Delayed(until) = &mut self.location {
             *until = *until - ahead;

@@ -61,7 +61,7 @@ impl QueueStats {
     /// Counts an activity that the server has failed.
     pub fn count_failure(&mut self, cause: FailureCause) {
         match cause {
-            FailureCause::Timeout(_) => self.timed_out += 1,
+            FailureCause::Timeout(_) | FailureCause::HeartbeatTimeout(_) => self.timed_out += 1,
             FailureCause::Deliveries(_) => self.undelivered += 1,
         }
     }

@@ -88,7 +88,12 @@ impl StuckWork {
                 && !lease.is_kept()
         });
         for lease in long {
-            let flag = stuck.flag(Reason::Hanging, lease.since, &lease.class.name);
+            let heartbeat = dispatcher.heartbeats.of(lease);
+            let since = heartbeat.map_or(lease.since, |it| it.last.at);
+            if now.at.since(since) < thresholds.hanging {
+                continue;
+            }
+            let flag = stuck.flag(Reason::Hanging, since, &lease.class.name);
             let first = stuck
                 .hanging
                 .entry(lease.item.key().clone())

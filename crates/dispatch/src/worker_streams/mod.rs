@@ -8,6 +8,7 @@
 //!   claim.rs    takes a stream's share of the ready items, the oldest first
 //!   blocked.rs  reports why streams get none of the waiting work
 //!   pacer.rs    gives a stream no more items than its worker has threads for
+//!   hung.rs     frees occupied slots, and stops the streams that an operator releases
 //!   hosted_partition.rs  the partitions of this node, as streams see them
 //!   reconnection.rs  returns their leases to workers whose node has stopped
 //!   remote.rs   the subscriptions of other nodes
@@ -20,6 +21,7 @@ mod blocked;
 mod claim;
 mod departures;
 mod hosted_partition;
+mod hung;
 mod pacer;
 mod reconnection;
 mod remote;
@@ -53,6 +55,7 @@ use crate::claims::{Client, LeasesRequest, Subscription};
 use crate::eligibility::Work;
 use crate::fan_out::FanOutShares;
 use crate::idle_check::CheckState;
+use crate::occupied::{Occupants, OccupiedSlots};
 use crate::{
     Backlogs, Capabilities, Class, Extensions, Foreign, Introduction, LeaseHolder, Profile,
     RunTimes, StreamAddress, StreamLeases, StreamSpec, StreamState, WorkKind, WorkerName,
@@ -88,6 +91,7 @@ struct Registry {
     leases: StreamLeases,
     run_times: RunTimes,
     backlogs: Backlogs,
+    occupants: Occupants,
     departures: Mutex<Departures>,
     check: CheckState,
     /// Notified when work has become ready about which other nodes were not told, because a stream here is about to
@@ -152,6 +156,8 @@ pub struct StreamView {
     pub unresponsive: bool,
     /// For how long its client is known not to have read it, while work has waited.
     pub unread_for: Option<Duration>,
+    /// The slots of activities that its worker still runs without a lease.
+    pub occupied: OccupiedSlots,
 }
 
 impl StreamView {
@@ -162,6 +168,7 @@ impl StreamView {
             spec: state.spec.clone(),
             introduction: state.introduction.get().cloned(),
             out: state.leased(),
+            occupied: state.occupied_slots(),
             windows: state.windows(),
             draining: state.is_draining() || is_expired,
             expired: is_expired && !state.is_draining(),
@@ -201,6 +208,7 @@ impl WorkerStreams {
     #[must_use]
     pub fn open(&self, spec: StreamSpec) -> WorkerStream {
         let state = self.new_state(spec, None);
+        self.0.occupants.open(&state);
         let mut by_hub = self.0.by_hub.write();
         let of_hub = by_hub.entry(state.spec.hub).or_default();
         of_hub.streams.push(state.clone());
@@ -342,6 +350,7 @@ impl WorkerStreams {
         }
         self.0.leases.end_stream(state.id);
         self.record_departure(&state.spec);
+        self.0.occupants.close(state);
         self.remove(state.spec.hub, |of_hub| {
             of_hub.streams.retain(|other| other.id != state.id);
             of_hub.wake_streams_of_other_kind(state.spec.capabilities);

@@ -133,6 +133,9 @@ impl WorkerStream {
                 Poll::Pending
             };
         }
+        if self.state.has_recovered() {
+            return Poll::Ready(None);
+        }
         if let Some(item) = self.take_pushed() {
             return Poll::Ready(Some(Claimed::Encoded(item)));
         }

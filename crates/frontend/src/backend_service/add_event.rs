@@ -19,6 +19,7 @@ use tonic::{Request, Status};
 
 use crate::caller::{Audit, Rights};
 use crate::from_proto::{self, Signal};
+use crate::heartbeat;
 use crate::status::{self, Repeat};
 use crate::task_hub_service::{TaskHubService, cancel, rewind_instance, start_instance};
 use crate::validation::fields::{ADD_EVENT, ADD_ID};
@@ -113,6 +114,9 @@ async fn add(
         return add_cancellation(service, (rights, audit), &key, instance, event).await;
     }
     rights.need(Right::Start, "raising an event")?;
+    if let Some(data) = heartbeat::data_of(&event).filter(|_| !key.id.is_entity()) {
+        return Box::pin(heartbeat::send(&dependencies.router, key, data)).await;
+    }
     match event.event_type.clone() {
         Some(EventType::ExecutionStarted(started)) => {
             let own = started.orchestration_instance.unwrap_or_default();

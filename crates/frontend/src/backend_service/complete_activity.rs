@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_dispatch::{LeaseId, Responded, WorkKind};
 use longhaul_partition::{ActivityResult, ComputedOutcome, Partition, ProposeError};
 use longhaul_proto::backend::v1::{
     CompleteActivityWorkItemRequest, CompleteActivityWorkItemResponse,
@@ -54,6 +54,14 @@ pub(super) async fn call(
         }
         Some(outcome) => outcome.map_err(not_completed)?,
     };
+    match outcome {
+        ComputedOutcome::Unknown => {
+            let router = &service.dependencies.router;
+            router.note_late_response(item.hub, Responded::Lease(item.lease));
+        }
+        ComputedOutcome::Committed { .. } => service.end_stream_lease(Some(item.lease)),
+        ComputedOutcome::Rejected(_) => {}
+    }
     item.call(outcome, 0)?;
     Ok(CompleteActivityWorkItemResponse {})
 }

@@ -73,7 +73,7 @@ impl Item {
     ) -> Result<ComputedOutcome, Status> {
         match self.forward(kind, message).await? {
             CompletionResult::Computed(outcome) => Ok(outcome),
-            CompletionResult::Nothing | CompletionResult::Next(_) => {
+            CompletionResult::Nothing | CompletionResult::Late | CompletionResult::Next(_) => {
                 Err(status::fault("unexpected reply to a forwarded completion"))
             }
         }

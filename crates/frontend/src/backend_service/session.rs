@@ -132,7 +132,9 @@ impl Session {
         };
         match item.forward(self.kind, &request).await? {
             CompletionResult::Next(events) => Ok(events),
-            CompletionResult::Nothing | CompletionResult::Computed(_) => Ok(Vec::new()),
+            CompletionResult::Nothing | CompletionResult::Late | CompletionResult::Computed(_) => {
+                Ok(Vec::new())
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use longhaul_dispatch::{LeaseId, Superseded, WorkKind};
+use longhaul_dispatch::{LeaseId, Responded, Superseded, WorkKind};
 use longhaul_engine::InstanceKey;
 use longhaul_partition::{ActivityResult, Partition, ProposeError};
 use longhaul_proto::sidecar::{ActivityResponse, CompleteTaskResponse};
@@ -12,6 +12,7 @@ use tonic::{Request, Status};
 
 use super::completion::{self, Completed, CompletionContext};
 use super::{Completion, RpcResult, TaskHubService};
+use crate::metadata::ClientConnection;
 use crate::rpc::Rpc;
 use crate::validation::fields::COMPLETION_ID;
 use crate::work_item::completed_probe;
@@ -34,6 +35,9 @@ async fn call(
 ) -> Result<CompleteTaskResponse, Status> {
     let hub = service.hub(request.metadata()).await?;
     let worker = metadata::worker(&request);
+    let has_token = !request.get_ref().completion_token.is_empty();
+    let connection = (!has_token).then(|| request.extensions().get::<ClientConnection>());
+    let connection = connection.flatten().map(|it| it.number);
     let response = request.into_inner();
     if let Some(probe) = completed_probe(&response) {
         // Boxed, because it is rare and would enlarge the future of every call.
@@ -46,7 +50,7 @@ async fn call(
         let here = |partition: Partition, response| async move {
             complete(context, &partition, hub, lease, sender, response).await
         };
-        completion::run(
+        let is_late = completion::run(
             &client,
             hub,
             CompletionKind::Activity,
@@ -55,10 +59,17 @@ async fn call(
             here,
         )
         .await?;
-        service.end_stream_lease(lease);
-        if let Some(key) = without_token {
-            let leases = service.dependencies.router.worker_streams().leases();
-            leases.note_response_without_token(&key, task_id);
+        let router = &service.dependencies.router;
+        match (lease, without_token) {
+            (Some(lease), _) if is_late => router.note_late_response(hub, Responded::Lease(lease)),
+            (_, Some(key)) if is_late => {
+                router.note_late_response(hub, Responded::Task(key, task_id))
+            }
+            (_, Some(key)) => {
+                let streams = router.worker_streams();
+                streams.note_counted_result(key, task_id, connection);
+            }
+            (_, None) => service.end_stream_lease(lease),
         }
     }
     Ok(CompleteTaskResponse {})

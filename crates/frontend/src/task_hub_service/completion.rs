@@ -95,12 +95,13 @@ impl CompletionContext {
                 let response: Box<ActivityResponse> = decode(message)?;
                 let lease = verified_lease(&response.completion_token);
                 if is_known(lease, &response.completion_token) {
-                    complete_activity_task::complete(
+                    let completed = complete_activity_task::complete(
                         &self, &partition, hub, lease, worker, response,
-                    )
-                    .await?
-                    .or_stale(&partition, hub, work)
-                    .await?;
+                    );
+                    if let Completed::NotLeased(_) = completed.await? {
+                        partition.reject_stale(hub, work).await?;
+                        return Ok(CompletionResult::Late);
+                    }
                 }
             }
             CompletionKind::Batch => {
@@ -216,7 +217,8 @@ impl<M> Completed<M> {
 }
 
 /// Completes a work item by `here` if the leader is on this node, or forwards the message to the leader. Large
-/// messages should be boxed, because each nested future has a copy of its arguments.
+/// messages should be boxed, because each nested future has a copy of its arguments. Returns whether the lease is known to
+/// have ended before the message arrived.
 pub(crate) async fn run<M, F>(
     client: &PartitionClient,
     hub: HubId,
@@ -224,7 +226,7 @@ pub(crate) async fn run<M, F>(
     worker: Option<&Arc<str>>,
     message: M,
     here: impl FnOnce(Partition, M) -> F,
-) -> Result<(), Status>
+) -> Result<bool, Status>
 where
     M: Message,
     F: Future<Output = Result<Completed<M>, ProposeError>>,
@@ -241,12 +243,12 @@ where
     let again = client.may_leave(&partition).then(|| encode(&message));
     let again = match (here(partition.clone(), message).await, again) {
         (Ok(Completed::Yes), Some(again)) if !client.is_at(&partition) => again,
-        (Ok(Completed::Yes), _) => return Ok(()),
+        (Ok(Completed::Yes), _) => return Ok(false),
         (Ok(Completed::NotLeased(message)), _) => {
             let message = encode(&message);
             // Boxed, because it is rare and would enlarge the future of every call.
             match Box::pin(partition.reject_stale(hub, kind.work_kind())).await {
-                Ok(()) if client.is_at(&partition) => return Ok(()),
+                Ok(()) if client.is_at(&partition) => return Ok(true),
                 Ok(()) | Err(_) => message,
             }
         }
@@ -272,10 +274,13 @@ where
 }
 
 /// Sends a completion to the leader of the partition.
-async fn forward(client: &PartitionClient, completion: ForwardedCompletion) -> Result<(), Status> {
+async fn forward(
+    client: &PartitionClient,
+    completion: ForwardedCompletion,
+) -> Result<bool, Status> {
     // Boxed, because it would enlarge the future of calls that stay on this node.
     let completed = Box::pin(client.complete(completion)).await;
     completed
-        .map(drop)
+        .map(|it| matches!(it, CompletionResult::Late))
         .map_err(|error| status::of_propose_error(&error, Repeat::Harmless))
 }

@@ -34,7 +34,7 @@ pub(crate) mod wait_for_instance;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use longhaul_dispatch::{LeaseId, WorkKind};
+use longhaul_dispatch::{LeaseId, Responded, WorkKind};
 use longhaul_partition::{Clock, Randomness};
 use longhaul_proto::preencoded::task_hub_sidecar_service_server::TaskHubSidecarService;
 use longhaul_proto::sidecar::*;
@@ -200,8 +200,7 @@ impl TaskHubService {
             self.dependencies
                 .router
                 .worker_streams()
-                .leases()
-                .note_response(lease);
+                .note_response(&Responded::Lease(lease));
         }
     }
 

@@ -1,6 +1,7 @@
 //! RaiseEvent: puts an external event into an instance's inbox, or [cancels](cancel) the instance.
 
 use longhaul_auth::Right;
+use longhaul_dispatch::Heartbeat;
 use longhaul_engine::Command;
 use longhaul_engine::cancel::{is_event, reason_in};
 use longhaul_proto::sidecar::{RaiseEventRequest, RaiseEventResponse};
@@ -9,6 +10,7 @@ use tonic::{Request, Status};
 use super::{TaskHubService, cancel};
 use crate::caller::{Audit, Rights};
 use crate::from_proto;
+use crate::heartbeat;
 use crate::rpc::Rpc;
 use crate::status::{self, Repeat};
 use crate::validation::fields::ORCHESTRATION_ID;
@@ -29,6 +31,12 @@ pub(super) async fn call(
     }
     let request = request.into_inner();
     let key = ORCHESTRATION_ID.orchestration(hub, &request.instance_id)?;
+    if Heartbeat::is_event(&request.name) {
+        let data = request.input.unwrap_or_default();
+        // Boxed, because it would enlarge the future of every call.
+        Box::pin(heartbeat::send(&dependencies.router, key, &data)).await?;
+        return Ok(RaiseEventResponse {});
+    }
     let limits = &service.limits_in(hub);
     let command = from_proto::raise_event(key.clone(), request, dependencies.clock.now(), limits)?;
     if let (Some(audit), Command::RaiseEvent { event, .. }) = (audit, &command) {

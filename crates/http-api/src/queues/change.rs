@@ -68,6 +68,12 @@ pub(crate) async fn change<D: Into<Decision>>(
         }
         let after = before.changed(change.clone());
         size::check(&before, &after)?;
+        if after
+            .all()
+            .any(|it| it.definition.heartbeat_timeout.is_some())
+        {
+            api.router().require(Feature::Heartbeats)?;
+        }
         let (mut outcome, revision) = (differences(&before, &change), after.revision());
         if pauses::are_concerned(&before, &change) {
             let releases = releases(api, hub.id, &before, &after).await;

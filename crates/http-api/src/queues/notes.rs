@@ -140,10 +140,8 @@ fn without_effect(definition: &Definition) -> Vec<Phrase> {
     let limits_fan_outs = definition.tenant == Some(TenantKey::Instance);
     let may_mean_instances =
         has_limit(definition, |it| it.concurrency) && !counts_instances && !limits_fan_outs;
-    let (times_out, counts_deliveries) = (
-        definition.timeout.is_some(),
-        definition.max_deliveries.is_some(),
-    );
+    let (times_out, counts_deliveries) =
+        (definition.times_out(), definition.max_deliveries.is_some());
     let by_tag = matches!(definition.tenant, Some(TenantKey::Tag(_)));
     let notes = [
         (

@@ -39,6 +39,9 @@ pub(crate) fn of(definition: &Definition) -> QueueSettings {
         tenant_instances: definition.tenant_limits.instances,
         tenants: (!definition.tenants.is_empty()).then(|| tenants.collect()),
         priority: definition.priority.map(Priority::number),
+        heartbeat_timeout: definition
+            .heartbeat_timeout
+            .map(|it| humantime::format_duration(it).to_string()),
         timeout: definition
             .timeout
             .map(|it| humantime::format_duration(it).to_string()),
@@ -126,7 +129,8 @@ pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Def
         )?,
         tenants: tenants.collect::<Result<_, Invalid>>()?,
         priority: settings.priority.map(priority).transpose()?,
-        timeout: settings.timeout.as_deref().map(timeout).transpose()?,
+        heartbeat_timeout: timeout("heartbeatTimeout", settings.heartbeat_timeout.as_deref())?,
+        timeout: timeout("timeout", settings.timeout.as_deref())?,
         max_deliveries: settings.max_deliveries,
         uncancelable: settings.uncancelable == Some(true),
         pause,
@@ -134,12 +138,10 @@ pub(crate) fn parse(settings: QueueSettings, pause: Option<Pause>) -> Result<Def
 }
 
 /// Reads a timeout. It is stored in whole milliseconds.
-fn timeout(text: &str) -> Result<Duration, Invalid> {
-    let timeout = duration::parse(text).map_err(|it| Invalid::new("timeout", it.to_string()))?;
-    Ok(Duration::new(
-        timeout.as_secs(),
-        timeout.subsec_millis() * 1_000_000,
-    ))
+fn timeout(field: &'static str, text: Option<&str>) -> Result<Option<Duration>, Invalid> {
+    let timeout = text.map(duration::parse).transpose();
+    let timeout = timeout.map_err(|it| Invalid::new(field, it.to_string()))?;
+    Ok(timeout.map(|it| Duration::new(it.as_secs(), it.subsec_millis() * 1_000_000)))
 }
 
 /// Returns a definition with the fields of a JSON merge patch (RFC 7396).

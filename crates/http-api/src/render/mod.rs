@@ -1,6 +1,7 @@
 //! Converts stored records and internal messages to types of the API.
 
 mod failure;
+pub(crate) mod heartbeats;
 mod payload;
 mod rows;
 

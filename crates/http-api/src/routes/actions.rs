@@ -2,7 +2,7 @@
 //! SDKs. The change is durable when the response is sent.
 
 use axum::extract::{Path, State};
-use longhaul_dispatch::NextMismatch;
+use longhaul_dispatch::{Heartbeat, NextMismatch};
 use longhaul_engine::history::event::event_raised;
 use longhaul_engine::{InstanceKey, LateEvents};
 use longhaul_http_types::{
@@ -74,7 +74,8 @@ fn only_reason(request: ReasonRequest) -> Result<Option<String>, ApiError> {
     }
 }
 
-/// Sends an external event to an instance. The event `longhaul.cancel` cancels the instance, and needs the `manage` permission.
+/// Sends an external event to an instance. The event `longhaul.heartbeat` reports the progress of an activity instead.
+/// The event `longhaul.cancel` cancels the instance, and needs the `manage` permission.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/raise-event", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RaiseEventRequest,
     responses((status = 200, body = InstanceRef)))]
@@ -86,6 +87,11 @@ pub(super) async fn raise_event(
 ) -> JsonResult<InstanceRef> {
     caller.need_for_event(&event.name, &hub)?;
     let (hub, key) = key(&api, &hub, &id)?;
+    if Heartbeat::is_event(&event.name) {
+        let input = input(event.input, event.input_text)?;
+        api.raise_event(&hub.name, id, event.name, input).await?;
+        return done(&key);
+    }
     let status = render::status(view(&api, &hub, &key).await?.status);
     let has_failed = status == Status::Failed;
     if longhaul_engine::cancel::is_event(&event.name) {
@@ -268,7 +274,7 @@ pub(super) async fn rewind(
 
 /// Retries immediately: skips the delay of steps waiting for their next attempt, and offers parked
 /// and held work to workers. Offers an ignored cancellation to the code again. On request, also has a worker
-/// replay the instance, or gives up on the held work.
+/// replay the instance, redelivers a running activity, or gives up on the held work.
 #[utoipa::path(post, path = "/api/v1/hubs/{hub}/orchestrations/{id}/retry", tag = "steering",
     params(("hub" = String, Path), ("id" = String, Path)), request_body = RetryRequest,
     responses((status = 200, body = Retried)))]
@@ -278,6 +284,10 @@ pub(super) async fn retry(
     Body(how): Body<RetryRequest>,
 ) -> JsonResult<Retried> {
     let (found, key) = key(&api, &hub, &id)?;
+    if how.task.is_some() && (how.force != Some(true) || how.replay == Some(true)) {
+        let message = "task requires force, and cannot be combined with replay";
+        return Err(ApiError::invalid(message).about("task"));
+    }
     if how.no_hold == Some(true) {
         if how.force == Some(true) || how.replay == Some(true) {
             return Err(
@@ -308,6 +318,7 @@ pub(super) async fn retry(
     };
     ok_json(match how.replay {
         Some(true) => retry::with_replay(&api, &key, timers).await?,
+        _ if how.force == Some(true) => retry::forced(&api, &key, how.task).await?,
         _ => retry::now(&api, &key, timers).await?,
     })
 }

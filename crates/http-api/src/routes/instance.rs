@@ -98,6 +98,7 @@ pub(super) async fn get(
     let recorded_rewinds = inspection
         .as_ref()
         .and_then(|it| Some(it.rewinds.as_ref()?.count));
+    let heartbeats = inspection.as_ref().map(render::heartbeats::of_instance);
     let history_events = inspection.map(|it| it.record.history_events);
     let summary = summary(&api, &view, history_events)
         .await
@@ -117,6 +118,7 @@ pub(super) async fn get(
         history_events,
         recorded_rewinds,
         late_events,
+        heartbeats: heartbeats.unwrap_or_default(),
         skips_time: api.router().partitions().time_skipping().map(|_| true),
         actions,
         cli: longhaul_http_types::command_for("instance get", key.id.as_str(), &hub.name),
@@ -296,6 +298,7 @@ fn bare(kind: PendingKind, state: PendingState) -> PendingItem {
         until: None,
         attempt: None,
         worker: None,
+        heartbeat: None,
         instance_id: None,
     }
 }
@@ -338,6 +341,7 @@ fn item(
         until: until.map(render::time),
         attempt: (item_status.failed_deliveries > 0).then_some(item_status.failed_deliveries + 1),
         worker,
+        heartbeat: render::heartbeats::of_item(item_status),
         ..bare(kind, state)
     }
 }

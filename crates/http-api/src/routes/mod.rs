@@ -91,6 +91,7 @@ pub(crate) fn all() -> (axum::Router<ApiState>, utoipa::openapi::OpenApi) {
         .routes(routes!(hubs::names))
         .routes(routes!(workers::list))
         .routes(routes!(workers::get))
+        .routes(routes!(workers::release))
         .routes(routes!(versions::list))
         .routes(routes!(work::backlog))
         .routes(routes!(work::load))

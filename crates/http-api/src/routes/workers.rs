@@ -2,20 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use axum::extract::{Path, State};
 use futures::future::join_all;
 use longhaul_dispatch::StreamAddress;
 use longhaul_http_types::{
-    FailingName, NameFilter, RunningWork, Slots, SlotsByKind, Worker, WorkerDetails, WorkerFilters,
+    ErrorCode, FailingName, NameFilter, OccupiedSlot, OccupiedSlots, ReleaseWorkerRequest,
+    ReleasedWorker, RunningWork, Slots, SlotsByKind, Time, Worker, WorkerDetails, WorkerFilters,
     Workers,
 };
 use longhaul_proto::admin::v1 as admin;
-use longhaul_types::NodeId;
+use longhaul_types::{Feature, NodeId, Timestamp};
 use longhaul_work_reports::streams::{label, without_placeholders};
 
 use super::overview::{failing_name, steps_of};
 use super::{JsonResult, ok_json};
+use crate::api_error::ApiError;
+use crate::audit;
+use crate::json::Body;
 use crate::render;
 use crate::state::{ApiState, Hub};
 
@@ -58,13 +63,8 @@ pub(super) async fn get(
             .iter()
             .filter(|it| label(it) == id || name_in_attempts(it) == id),
     );
-    let asked = streams.iter().take(STREAMS_MAX).map(|it| {
-        let stream = StreamAddress {
-            node: NodeId(it.node),
-            stream: it.number,
-        };
-        api.router().leased_to(stream, RUNNING_MAX)
-    });
+    let asked = streams.iter().take(STREAMS_MAX);
+    let asked = asked.map(|it| api.router().leased_to(address(it), RUNNING_MAX));
     let leased: Option<Vec<_>> = join_all(asked).await.into_iter().collect();
     let leased = leased.map(|all| {
         all.into_iter()
@@ -79,7 +79,13 @@ pub(super) async fn get(
         });
         items.collect()
     });
+    let occupied = streams.iter().flat_map(|it| &it.oldest_occupied);
+    let occupied = occupied.map(|it| OccupiedSlot {
+        instance_id: it.instance.clone(),
+        since: facts.since(it),
+    });
     ok_json(WorkerDetails {
+        occupied: occupied.collect(),
         as_of: api.now(),
         streams: streams.iter().map(|it| facts.worker(it)).collect(),
         running,
@@ -89,8 +95,81 @@ pub(super) async fn get(
     })
 }
 
+/// Gives a worker's items to other workers. The server cannot stop the worker, so the items may run
+/// twice. The worker gets no new work until it has responded to all its activities, or is restarted.
+#[utoipa::path(post, path = "/api/v1/hubs/{hub}/workers/{id}/release", tag = "hubs", params(("hub" = String, Path), ("id" = String, Path)),
+    request_body = ReleaseWorkerRequest, responses((status = 200, body = ReleasedWorker)))]
+pub(super) async fn release(
+    State(api): State<ApiState>,
+    Path((hub, id)): Path<(String, String)>,
+    Body(request): Body<ReleaseWorkerRequest>,
+) -> JsonResult<ReleasedWorker> {
+    let hub = api.hub(&hub)?;
+    audit::notes().object("release worker", format!("worker {id}"));
+    api.router().require(Feature::ReleasingWork)?;
+    // Not from the cache, because a restarted node gives the numbers of its streams to other workers.
+    let workers = admin::GetWorkRequest { hub_id: hub.id.0 };
+    let work = api.admin().work(workers).await?;
+    let streams = streams_to_release(&work, &id, request.node)?;
+    let mut items = 0;
+    for stream in &streams {
+        items += u64::from(api.router().release_stream(hub.id, stream).await?);
+    }
+    ok_json(ReleasedWorker {
+        id,
+        streams: streams.len() as u64,
+        items,
+    })
+}
+
+/// Returns the streams of one worker. Each node numbers its own streams, so the same `stream-` ID can stand for several workers.
+fn streams_to_release(
+    work: &admin::Work,
+    id: &str,
+    node: Option<u64>,
+) -> Result<Vec<StreamAddress>, ApiError> {
+    let is_meant =
+        |it: &&admin::WorkerStream| label(it) == id && node.is_none_or(|node| node == it.node);
+    let streams = Vec::from_iter(work.streams.iter().filter(is_meant));
+    if streams.is_empty()
+        && work
+            .silent_nodes
+            .iter()
+            .any(|it| node.is_none_or(|node| node == *it))
+    {
+        let message = format!("worker {id:?} was not found, but some nodes did not respond");
+        return Err(ApiError::new(ErrorCode::Unavailable, message).hint("try again"));
+    }
+    if streams.is_empty() {
+        return Err(
+            ApiError::not_found(format!("worker {id:?} is not connected"))
+                .hint("`longhaul worker list` shows the IDs of the connected workers"),
+        );
+    }
+    if streams.len() > 1 && streams.iter().any(|it| it.worker_id.is_empty()) {
+        let choices = Vec::from_iter(
+            streams
+                .iter()
+                .map(|it| format!("{} (worker at {})", it.node, it.address)),
+        );
+        let message = format!("several nodes have a worker {id:?}: {}", choices.join(", "));
+        return Err(ApiError::invalid(message)
+            .about("node")
+            .hint("pass the ID of one node as --node, or as \"node\""));
+    }
+    Ok(streams.into_iter().map(address).collect())
+}
+
+fn address(stream: &admin::WorkerStream) -> StreamAddress {
+    StreamAddress {
+        node: NodeId(stream.node),
+        stream: stream.number,
+    }
+}
+
 /// Details of workers that their streams lack. They are left out if they cannot be read.
 struct Facts {
+    now: Timestamp,
     node_names: BTreeMap<u64, String>,
     /// By [`name_in_attempts`].
     failures: BTreeMap<String, FailingName>,
@@ -111,6 +190,7 @@ impl Facts {
             tokio::join!(api.admin().cluster(), api.admin().time_series(request));
         let failures = series.unwrap_or_default().failing_workers.into_iter();
         Self {
+            now: api.timestamp(),
             node_names: cluster
                 .unwrap_or_default()
                 .nodes
@@ -123,8 +203,16 @@ impl Facts {
         }
     }
 
+    fn since(&self, slot: &admin::OccupiedSlot) -> Time {
+        render::time(self.now - Duration::from_millis(slot.age_ms))
+    }
+
     fn worker(&self, stream: &admin::WorkerStream) -> Worker {
         Worker {
+            occupied: stream.oldest_occupied.first().map(|oldest| OccupiedSlots {
+                count: stream.occupied,
+                since: self.since(oldest),
+            }),
             node_name: self.node_names.get(&stream.node).cloned(),
             failures: self
                 .failures
@@ -173,6 +261,8 @@ fn worker(stream: &admin::WorkerStream) -> Worker {
         filters: stream.filters.as_ref().map(filters),
         draining: stream.draining.then_some(true),
         failures: None,
+        occupied: None,
+        released: stream.released.then_some(true),
     }
 }
 
@@ -195,6 +285,37 @@ fn filters(filters: &admin::StreamFilters) -> WorkerFilters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_release_never_reaches_another_worker_with_the_same_stream_number() {
+        let stream = |node, number, id: &str| admin::WorkerStream {
+            node,
+            number,
+            worker_id: id.to_owned(),
+            ..Default::default()
+        };
+        let work = admin::Work {
+            streams: vec![
+                stream(1, 1, ""),
+                stream(2, 1, ""),
+                stream(1, 2, "a"),
+                stream(2, 2, "a"),
+            ],
+            silent_nodes: vec![3],
+            ..Default::default()
+        };
+        for (id, node, expected) in [
+            ("stream-1", None, Err(ApiError::invalid("").code())),
+            ("stream-1", Some(2), Ok(vec![2])),
+            ("a", None, Ok(vec![1, 2])),
+            ("b", Some(1), Err(ErrorCode::NotFound)),
+            ("b", None, Err(ErrorCode::Unavailable)),
+        ] {
+            let found = streams_to_release(&work, id, node).map_err(|it| it.code());
+            let nodes = found.map(|all| Vec::from_iter(all.iter().map(|it| it.node.0)));
+            assert_eq!(nodes, expected, "{id}");
+        }
+    }
 
     #[test]
     fn placeholders_for_no_work_are_not_shown_as_names() {

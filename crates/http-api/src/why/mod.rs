@@ -454,6 +454,7 @@ fn reason(kind: ReasonKind, text: impl Into<Phrase>) -> Reason {
         until: None,
         attempt: None,
         worker: None,
+        heartbeat: None,
         instance_id: None,
         workers: None,
         error: None,

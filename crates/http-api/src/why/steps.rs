@@ -267,7 +267,8 @@ impl Facts<'_> {
             ),
             Flagged::Hanging => (
                 &[ReasonKind::AtWorker],
-                "restart the worker to run it again; if it normally takes this long, raise attention.hanging_after".into(),
+                "restart the worker, or use `longhaul instance retry --force` for an activity, to run it again; if it normally takes this long, \
+                 send heartbeats or raise attention.hanging_after".into(),
             ),
             Flagged::Refused => (
                 &[

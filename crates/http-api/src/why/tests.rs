@@ -4,6 +4,7 @@ mod cancellations;
 mod code_mismatches;
 mod entity_failures;
 mod free_slots;
+mod heartbeats;
 mod holders;
 mod limits;
 mod names;
@@ -92,6 +93,7 @@ fn at(location: ItemLocation, failed_deliveries: u32) -> ItemStatus {
         hold: None,
         ignored_priority: None,
         mismatch: None,
+        heartbeat: None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use longhaul_dispatch::{Filters, ItemLocation, ItemStatus, MismatchHold, StreamAddress};
 use longhaul_http_types::{
-    Concern, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, is_non_determinism_error, phrase,
+    Concern, Heartbeat, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, is_non_determinism_error,
+    phrase,
 };
 use longhaul_limiter::{Hold, PRIORITY_TAG};
 use longhaul_partition::Awaited;
@@ -89,6 +90,7 @@ impl<'a> WorkerPool<'a> {
                 parked: false,
                 overlong_bytes: None,
                 mismatch: None,
+                heartbeat: None,
                 abandon_reason: None,
                 hold: None,
                 ignored_priority: None,
@@ -239,7 +241,24 @@ impl<'a> WorkerPool<'a> {
             let slots = taker.slots(group.kind);
             (used + u64::from(slots.0), total + u64::from(slots.1))
         });
-        if used >= total {
+        let occupied = match group.kind {
+            WorkKind::Activity => takers.iter().map(|it| u64::from(it.stream.occupied)).sum(),
+            WorkKind::Orchestration | WorkKind::Entity => 0,
+        };
+        let has_none = |it: &&Member<'_>| it.stream.windows.get(group.kind as usize) == Some(&0);
+        if occupied > 0 && takers.iter().all(has_none) {
+            let text = phrase!(
+                "{waited} for a worker: those that accept it are occupied by activities that have not returned after a timeout or termination.",
+                waited
+            );
+            let advice = "restart those workers, or add others; `longhaul worker list` shows them";
+            return Reason {
+                severity: Concern::Attention,
+                workers: Some(takers.len() as u64),
+                ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
+            };
+        }
+        if used + occupied >= total {
             let text = phrase!(
                 "{waited} for a worker: all {total} slots of the workers that accept it are in use.",
                 waited,
@@ -431,10 +450,22 @@ impl<'a> WorkerPool<'a> {
                 attempt = failed_deliveries + 1
             ),
         };
+        let text = text
+            + group.heartbeat.as_ref().map(|(heartbeat, at)| {
+                let progress = heartbeat
+                    .progress
+                    .as_ref()
+                    .map(|it| Phrase::from(": ") + Phrase::quote(it));
+                phrase!(
+                    " Last heartbeat {age} ago{progress}.",
+                    age = self.facts.ago(*at),
+                    progress
+                )
+            });
         let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
         let running = if stream.is_some_and(|it| it.unresponsive) {
-            let advice = "if the worker process is frozen, kill it to release the work item immediately; otherwise it \
-                          is released after grpc.busy_timeout";
+            let advice = "if the worker process is frozen, kill it or run `longhaul worker release` to release the work item immediately; \
+                          otherwise it is released after grpc.busy_timeout";
             reason(
                 ReasonKind::AtWorker,
                 text + " That worker is not responding to pings.",
@@ -443,7 +474,11 @@ impl<'a> WorkerPool<'a> {
         } else {
             reason(ReasonKind::AtWorker, text)
         };
-        Reason { worker, ..running }
+        Reason {
+            worker,
+            heartbeat: group.heartbeat.clone().map(|(it, _)| it),
+            ..running
+        }
     }
 }
 
@@ -476,6 +511,8 @@ struct Group<'a> {
     hold: Option<Hold>,
     ignored_priority: Option<String>,
     mismatch: Option<MismatchHold>,
+    /// The latest heartbeat, and when it arrived.
+    heartbeat: Option<(Heartbeat, Timestamp)>,
     count: u64,
 }
 
@@ -494,6 +531,8 @@ impl<'a> Group<'a> {
             hold: item_status.hold.clone(),
             ignored_priority: item_status.ignored_priority.clone(),
             mismatch: item_status.mismatch.as_deref().cloned(),
+            heartbeat: render::heartbeats::of_item(item_status)
+                .zip(item_status.heartbeat.as_ref().map(|it| it.at)),
             count: 1,
         }
     }

@@ -47,6 +47,7 @@ fn the_first_number_beyond_each_bound_is_rejected() {
         ("burst", 1, 0, |it, n| it.burst = Some(n)),
         ("maxDeliveries", 1, 0, |it, n| it.max_deliveries = Some(n)),
         ("timeout", 100, 99, |it, n| it.timeout = Some(Duration::from_millis(n.into()))),
+        ("heartbeatTimeout", 1_000, 999, |it, n| it.heartbeat_timeout = Some(Duration::from_millis(n.into()))),
         ("timeout", 365, 366, |it, n| it.timeout = Some(Duration::from_secs(86_400) * n)),
         ("tenants", 1, 0, |it, n| own(it).weight = Some(n)),
         ("tenants", 1_000, 1_001, |it, n| own(it).weight = Some(n)),

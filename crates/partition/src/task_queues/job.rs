@@ -133,6 +133,15 @@ impl TaskQueueJob {
                     Some(timeout),
                 )
             }
+            FailureCause::HeartbeatTimeout(timeout) => {
+                let message = format!(
+                    "activity {name} has sent no heartbeat for {timeout:?}, the heartbeat timeout of task queue {queue}"
+                );
+                (
+                    event::retriable_failure("Longhaul.HeartbeatTimeout", &message),
+                    None,
+                )
+            }
             FailureCause::Deliveries(times) => {
                 let message = format!(
                     "workers have lost or abandoned activity {name} in {times} of {times} deliveries, the maximum of task queue {queue}"

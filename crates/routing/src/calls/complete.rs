@@ -64,7 +64,10 @@ impl Call for ForwardedCompletion {
 
     fn encode_reply(result: Self::Reply) -> Response {
         let judged = match result {
-            CompletionResult::Nothing => return Response::ToldNothing(response::Nothing {}),
+            CompletionResult::Nothing | CompletionResult::Late => {
+                let is_late = result == CompletionResult::Late;
+                return Response::ToldNothing(response::Told { is_late });
+            }
             CompletionResult::Next(encoded_events) => {
                 return Response::Next(response::Next { encoded_events });
             }
@@ -83,6 +86,7 @@ impl Call for ForwardedCompletion {
 
     fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
         let judged = match response {
+            Response::ToldNothing(told) if told.is_late => return Ok(CompletionResult::Late),
             Response::ToldNothing(_) => return Ok(CompletionResult::Nothing),
             Response::Next(next) => return Ok(CompletionResult::Next(next.encoded_events)),
             other => required(variant!(Judged, other)?.judged, "judged")?,

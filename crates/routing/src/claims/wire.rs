@@ -191,6 +191,7 @@ pub(super) fn encode_notice(notice: Notice) -> Bytes {
                     slots: freed.slots.to_vec(),
                     ended: freed.ended,
                     unanswered: freed.without_response,
+                    occupying: freed.occupying,
                 });
             Wire::Freed(proto::Freed {
                 streams: streams.collect(),
@@ -220,6 +221,7 @@ pub(super) fn decode_notice(bytes: Bytes) -> Result<Notice, Malformed> {
                     slots: by_kind(&freed.slots)?,
                     ended: freed.ended,
                     without_response: freed.unanswered,
+                    occupying: freed.occupying,
                 };
                 Ok((freed.stream, of_stream))
             });

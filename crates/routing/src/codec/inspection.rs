@@ -1,7 +1,8 @@
 //! Encodes what a leader knows about the reason why an instance or entity is waiting.
 
 use longhaul_dispatch::{
-    Blocked, BlockedWork, ItemLocation, ItemStatus, MismatchHold, StreamAddress, WorkKind,
+    Blocked, BlockedWork, ItemLocation, ItemStatus, LastHeartbeat, MismatchHold, StreamAddress,
+    WorkKind,
 };
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::rewind::Leftovers;
@@ -212,6 +213,15 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
             error_type: it.error.error_type,
             message: it.error.message,
         }),
+        heartbeat_at: standing
+            .heartbeat
+            .as_ref()
+            .map(|it| timestamp_to_wire(it.at)),
+        progress: standing
+            .heartbeat
+            .and_then(|it| it.progress)
+            .as_deref()
+            .map(str::to_owned),
         place: Some(location),
     }
 }
@@ -226,7 +236,10 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
             stream,
         })),
     };
+    let progress = standing.progress.map(Into::into);
+    let heartbeat_at = optional_timestamp(standing.heartbeat_at)?;
     Ok(ItemStatus {
+        heartbeat: heartbeat_at.map(|at| Box::new(LastHeartbeat { at, progress })),
         location,
         since: timestamp(standing.since)?,
         failed_deliveries: standing.failed_deliveries,

@@ -286,6 +286,7 @@ fn any_failure() -> impl Strategy<Value = Failure> {
 fn any_completion_result() -> impl Strategy<Value = CompletionResult> {
     prop_oneof![
         Just(CompletionResult::Nothing),
+        Just(CompletionResult::Late),
         any::<u64>()
             .prop_map(|call| CompletionResult::Computed(ComputedOutcome::Committed { call })),
         Just(CompletionResult::Computed(ComputedOutcome::Unknown)),

@@ -181,6 +181,10 @@ pub(in super::super) async fn retry(
         (retried.steps, "steps retried"),
         (retried.parked, "parked items offered"),
         (retried.mismatched.unwrap_or(0), "held items retried"),
+        (
+            retried.redelivered.unwrap_or(0),
+            "running activities redelivered",
+        ),
     ];
     let done = counts
         .iter()

@@ -130,9 +130,12 @@ pub enum InstanceCommand {
         #[command(flatten)]
         named: Identified,
         /// Also fire a timer that follows a failure but does not match the earlier backoff pattern. Such a timer could
-        /// be a sleep or timeout in your code
+        /// be a sleep or timeout in your code. If nothing waits for a retry, redeliver the running activity, which may then run twice
         #[arg(long)]
         force: bool,
+        /// With --force, only redeliver the running activity with this task ID
+        #[arg(long, value_name = "ID", requires = "force", conflicts_with = "replay")]
+        task: Option<i32>,
         /// Also have a worker replay the instance, even if it has no new events. Use this for an instance that has stalled since
         /// you rolled back a deployment
         #[arg(long)]
@@ -345,11 +348,13 @@ pub(super) async fn execute(
         InstanceCommand::Retry {
             named,
             force,
+            task,
             replay,
             no_hold,
         } => {
             let request = RetryRequest {
                 force: force.then_some(true),
+                task,
                 replay: replay.then_some(true),
                 no_hold: no_hold.then_some(true),
             };

@@ -1,8 +1,9 @@
 //! Formats instances and histories as tables.
 
 use longhaul_http_types::{
-    Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction, LastError,
-    LateEvents, Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time, Why,
+    ActivityHeartbeat, Failure, HistoryEvent, HistoryEventType, Intervention, InterventionAction,
+    LastError, LateEvents, Orchestration, OrchestrationRow, Orchestrations, Payload, Phrase, Time,
+    Why,
 };
 
 use super::super::rewind::event_names;
@@ -15,6 +16,8 @@ use crate::text::{cut, lasted, one_line, or_dash, readable};
 const CELL_MAX: usize = 60;
 /// The maximum number of characters of a text that has its own line.
 const LINE_MAX: usize = 2_000;
+/// The maximum number of activities whose heartbeats are shown.
+const HEARTBEATS_MAX: usize = 10;
 
 /// `longhaul instance list`.
 pub(super) fn list(found: &Orchestrations, wide: bool, clock: &Clock) -> Document {
@@ -69,6 +72,20 @@ pub(in super::super) fn rows(items: &[OrchestrationRow], wide: bool, clock: &Clo
             sentence: Some("CAUSE"),
         },
     )
+}
+
+fn heartbeat(activity: &ActivityHeartbeat, clock: &Clock) -> String {
+    let ActivityHeartbeat {
+        task_id,
+        name,
+        heartbeat,
+    } = activity;
+    let progress = heartbeat.progress.as_ref().map(|it| format!(": {it}"));
+    let age = clock.age(heartbeat.at);
+    one_line(&format!(
+        "{name} (task {task_id}), {age} ago{}",
+        progress.unwrap_or_default()
+    ))
 }
 
 /// Returns why an instance needs attention and the error that it is retrying, or the cause of its failure, or else its cancellation.
@@ -157,6 +174,14 @@ pub(super) fn one(instance: &Orchestration, why: Option<&Why>, clock: &Clock) ->
     let payload = |payload: &Option<Payload>| payload.as_ref().map(payload_text);
     add("input", payload(&instance.input));
     add("custom status", payload(&instance.custom_status_payload));
+    for activity in instance.heartbeats.iter().take(HEARTBEATS_MAX) {
+        add("heartbeat", Some(heartbeat(activity, clock)));
+    }
+    let more = instance.heartbeats.len().saturating_sub(HEARTBEATS_MAX);
+    add(
+        "heartbeat",
+        (more > 0).then(|| format!("{more} more with -o json")),
+    );
     add("output", payload(&instance.output));
     for (nth, cause) in causes(instance.failure_details.as_ref()).enumerate() {
         add(if nth == 0 { "failure" } else { "" }, Some(cause));

@@ -150,6 +150,7 @@ pub(super) fn one(queue: &Queue, clock: &Clock) -> Document {
         ("held by", queue.held_by.clone()),
         ("priority", number(settings.priority)),
         ("timeout", settings.timeout.clone()),
+        ("heartbeat timeout", settings.heartbeat_timeout.clone()),
         ("max deliveries", number(settings.max_deliveries)),
         (
             "uncancelable",

@@ -83,6 +83,7 @@ impl Fixture {
             slots: [0, slots, 0],
             ended: Vec::new(),
             without_response: 0,
+            occupying: Vec::new(),
         };
         let streams = BTreeMap::from([(self.stream.id, freed)]);
         self.registry.freed(THERE, &streams);

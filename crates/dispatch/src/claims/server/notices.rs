@@ -48,6 +48,9 @@ impl Notices {
         if slot.kind == WorkKind::Activity {
             freed.ended.extend(slot.ended);
             freed.without_response += u32::from(!slot.has_response);
+            freed
+                .occupying
+                .extend(slot.ended.filter(|_| !slot.has_response));
         }
         drop(waiting);
         self.more.notify_one();

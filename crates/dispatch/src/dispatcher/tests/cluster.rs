@@ -380,8 +380,11 @@ impl Cluster {
                     dispatcher
                         .tend_task_queues(tables, 1_000, |_, _, _| true)
                         .expect("memory does not break");
-                    self.failed
-                        .extend(dispatcher.flow_control.take_failures(&dispatcher.leases));
+                    self.failed.extend(
+                        dispatcher
+                            .flow_control
+                            .take_failures(&dispatcher.leases, &dispatcher.heartbeats),
+                    );
                     session.exchange(dispatcher, limiter);
                 },
             );

@@ -91,7 +91,26 @@ async fn a_stream_gets_an_activity_for_each_thread_that_is_counted() {
     fixture.abandon(lease_of(&claimed[1]), false);
     assert_eq!(fixture.claim(&stream, ACTIVITY).len(), 2);
     fixture.dispatcher.void_activities(&Fixture::key("a"));
-    assert_eq!(stream.state.free(ACTIVITY), 1, "the worker still runs four");
+    assert_eq!(stream.state.free(ACTIVITY), 0, "the worker still runs four");
+    let responded = |it| {
+        fixture
+            .worker_streams
+            .note_response(&crate::Responded::Lease(it))
+    };
+    assert!(responded(lease_of(&claimed[2])));
+    assert_eq!(
+        stream.state.free(ACTIVITY),
+        0,
+        "the others may hold all threads"
+    );
+    let sent = probes(&mut stream, &queues).await;
+    respond_to_probes(&fixture, HUB, &sent[..1]).await;
+    probes(&mut stream, &queues).await;
+    assert_eq!(
+        stream.state.free(ACTIVITY),
+        1,
+        "a probe has found the free one"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 mod elsewhere;
 mod entities;
 mod exporting;
+mod heartbeats;
 mod limits;
 mod purging;
 mod queries;

@@ -163,6 +163,7 @@ impl Peers {
             slots: [1, 0, 0],
             ended: Vec::new(),
             without_response: 0,
+            occupying: Vec::new(),
         };
         self.claims
             .on_notice(TWO.node, Notice::Freed([(stream, freed)].into()));

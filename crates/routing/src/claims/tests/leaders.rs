@@ -132,6 +132,42 @@ impl Leased {
 }
 
 #[tokio::test(start_paused = true)]
+async fn heartbeats_and_an_occupied_slot_outlast_leaders() {
+    use longhaul_dispatch::{Heartbeat, HeartbeatSender, Responded};
+
+    let leased = Leased::start().await;
+    let router = leased.cluster.router(BYSTANDER);
+    let heartbeat = |task| Heartbeat {
+        key: key("a"),
+        sender: HeartbeatSender::Task(task),
+        progress: None,
+    };
+    let client = router.client(&key("a"));
+    leased.move_leader().await;
+    assert!(client.call(heartbeat(1)).await.expect("taken"));
+    assert!(!client.call(heartbeat(2)).await.expect("taken"));
+
+    let view = || router.worker_streams().streams(None).remove(0);
+    let address = longhaul_dispatch::StreamAddress {
+        node: BYSTANDER,
+        stream: view().number,
+    };
+    let elsewhere = leased.cluster.router(REPLICAS[0]);
+    assert_eq!(elsewhere.release_stream(HUB, &address).await.ok(), Some(1));
+    until(|| view().occupied.count == 1).await;
+    leased.move_leader().await;
+    assert_eq!(
+        (view().occupied.is_released, view().windows),
+        (true, [1, 0, 1])
+    );
+
+    // A proxy sends the worker's result to another node than its stream.
+    let lease = Leased::lease(&leased.cluster, &leased.activity);
+    elsewhere.note_late_response(HUB, Responded::Lease(lease));
+    until(|| view().occupied.count == 0).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_activity_stays_with_its_worker_while_leaders_change() {
     let mut leased = Leased::start().await;
     let mut other = open(leased.cluster.router(REPLICAS[0]));

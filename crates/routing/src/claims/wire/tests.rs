@@ -150,6 +150,7 @@ fn notice() -> impl Strategy<Value = Notice> {
     let freed = (any::<ByKind<u32>>(), collection::vec(any::<u64>(), 0..4));
     let freed = (freed, any::<u32>()).prop_map(|((slots, ended), without_response)| Freed {
         slots,
+        occupying: ended.iter().skip(1).copied().collect(),
         ended,
         without_response,
     });

@@ -126,6 +126,13 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
     )
         .prop_map(
             |(location, since, failed_deliveries, parked, overlong_bytes)| ItemStatus {
+                heartbeat: (failed_deliveries % 3 > 0).then(|| {
+                    let progress = parked.then(|| "row 4".into());
+                    Box::new(longhaul_dispatch::LastHeartbeat {
+                        at: since,
+                        progress,
+                    })
+                }),
                 is_taken_over: failed_deliveries % 2 == 1,
                 is_redelivered: failed_deliveries > 0,
                 hold: parked.then(|| longhaul_limiter::Hold {

@@ -5,6 +5,7 @@ mod caller_traces;
 mod cancellations;
 mod compensations;
 mod counts;
+mod hung;
 mod numbers;
 mod problems;
 mod retention;

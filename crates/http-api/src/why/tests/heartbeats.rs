@@ -1,0 +1,52 @@
+//! Tests of the progress of running activities, and of work that waits for hung workers.
+
+use longhaul_dispatch::LastHeartbeat;
+use longhaul_http_types::Redact;
+
+use super::*;
+
+#[test]
+fn progress_is_shown_with_its_age_and_is_a_payload() {
+    let heartbeat = LastHeartbeat {
+        at: running().at - std::time::Duration::from_secs(3),
+        progress: Some("row 4,000".into()),
+    };
+    let status = ItemStatus {
+        heartbeat: Some(Box::new(heartbeat)),
+        ..out()
+    };
+    let mut why = why(
+        &waiting_for(vec![activity(1, "Import", status)]),
+        &[worker(1, None)],
+    );
+    assert!(
+        why.summary.contains(" Last heartbeat 3s ago: "),
+        "{}",
+        why.summary
+    );
+    let json = |why: &Why| serde_json::to_value(why).expect("plain values");
+    assert!(why.summary.contains("row 4,000"));
+    assert_eq!(
+        json(&why)["reasons"][0]["heartbeat"]["progress"],
+        "row 4,000"
+    );
+    why.redact();
+    assert!(!json(&why).to_string().contains("4,000"));
+    assert!(why.reasons[0].heartbeat.is_some());
+}
+
+#[test]
+fn work_needs_attention_if_all_its_workers_are_occupied() {
+    let hung = WorkerStream {
+        occupied: 10,
+        windows: vec![10, 0, 10],
+        ..worker(0, None)
+    };
+    let inspection = waiting_for(vec![activity(1, "Import", queued())]);
+    let alone = why(&inspection, std::slice::from_ref(&hung));
+    assert!(alone.summary.contains("are occupied by activities"));
+    assert_eq!(alone.severity, Concern::Attention);
+    let beside_busy = why(&inspection, &[hung, worker(10, None)]);
+    assert_eq!(beside_busy.reasons[0].kind, ReasonKind::WorkersBusy);
+    assert_eq!(beside_busy.severity, Concern::Ok);
+}
