@@ -108,6 +108,7 @@ pub(crate) async fn offer_again(
         mismatched: None,
         no_hold: None,
         replay: Some(true),
+        redelivered: None,
     }))
 }
 
