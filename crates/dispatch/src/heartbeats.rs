@@ -57,6 +57,8 @@ pub(crate) struct Received {
     pub(crate) last: LastHeartbeat,
     /// The same time on the clock of the timeouts.
     pub(crate) instant: Instant,
+    /// Whether it has arrived since the last sweep.
+    is_new: bool,
 }
 
 /// The heartbeats of one partition's leases.
@@ -75,6 +77,7 @@ impl Heartbeats {
         let received = Received {
             last: LastHeartbeat { at, progress },
             instant: instant(),
+            is_new: true,
         };
         match heartbeat.sender {
             HeartbeatSender::Any => self.by_instance.insert(heartbeat.key.clone(), received),
@@ -106,12 +109,23 @@ impl Heartbeats {
         }
     }
 
-    /// Forgets all heartbeats that count for no lease.
-    pub(crate) fn sweep(&mut self, leases: &LeaseTable, tracker: &ItemTracker) {
+    /// Forgets all heartbeats that count for no lease. Returns the numbers of the leases for which a new one without a sender counts.
+    pub(crate) fn sweep(&mut self, leases: &LeaseTable, tracker: &ItemTracker) -> Vec<u64> {
         self.by_lease
             .retain(|number, _| leases.by_number(*number).is_some());
-        self.by_instance
-            .retain(|key, _| tracker.activities(key).any(|it| it.delivery().is_some()));
+        let mut heard = Vec::new();
+        self.by_instance.retain(|key, received| {
+            let held = || {
+                let states = tracker.activities(key);
+                states.filter_map(|it| leases.by_number(it.delivery()?))
+            };
+            if std::mem::take(&mut received.is_new) {
+                let earlier = held().filter(|it| it.since <= received.last.at);
+                heard.extend(earlier.map(|it| it.id.number));
+            }
+            held().next().is_some()
+        });
+        heard
     }
 
     #[cfg(test)]

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! The node of the stream keeps these slots, so they outlast leaders. Each one lowers the stream's window for activities, and does not
-//! count as leased, so that no shutdown waits for it.
+//! count as leased, so that no shutdown waits for it. A lease [in doubt](crate::lease::doubt) occupies nothing, because its worker may
+//! have dropped the result, and would then never free the slot.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
@@ -172,7 +173,8 @@ impl StreamState {
 
     /// Does the same for leases that a leader on another node has ended. Must be called before they are removed from `held`.
     pub(crate) fn occupy_remote(self: &Arc<Self>, held: &StreamLeases, numbers: &[u64]) {
-        for lease in numbers.iter().filter_map(|it| held.get(*it)) {
+        let leases = numbers.iter().filter_map(|it| held.get(*it));
+        for lease in leases.filter(|it| it.doubt_max.is_none()) {
             self.occupy(&lease.key, lease.id);
             // A response removes the lease first, and then looks for its slot. It may have done both in between.
             if let Some(occupants) = self.occupancy.occupants.get()

@@ -109,7 +109,7 @@ impl Dispatcher {
     /// no longer expected.
     pub fn sweep(&mut self) {
         self.flow_control.sweep_gates();
-        self.heartbeats.sweep(&self.leases, &self.tracker);
+        self.sweep_heartbeats();
         self.tokenless.expire(&self.tracker);
     }
 

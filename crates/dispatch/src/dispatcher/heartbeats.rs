@@ -19,8 +19,8 @@ const SEARCHED_MAX: usize = 4_096;
 
 /// Returns whether the result of an open activity is still wanted. Activities that have timed out, and those of terminated instances,
 /// are no longer open.
-fn is_wanted(instance: &Instance, (_seq, activity): (u64, &Activity)) -> bool {
-    activity.awaited_by == instance.execution
+fn is_wanted(instance: &Instance, (seq, activity): (u64, &Activity)) -> bool {
+    activity.awaited_by == instance.execution && !instance.cancels_activity(seq)
 }
 
 impl Dispatcher {
@@ -33,24 +33,36 @@ impl Dispatcher {
         let (key, sender) = (&heartbeat.key, heartbeat.sender);
         let leases = self.tracker.activities(key);
         let leases = leases.filter_map(|it| self.leases.by_number(it.delivery()?));
-        let (mut has_lease, mut wanted) = (false, None);
+        let (mut held, mut is_wanted) = (None, false);
         for lease in leases.filter(|it| sender.may_hold(it)) {
-            has_lease = true;
+            held = Some(lease);
             if let Item::Activity(_, seq) = lease.item
                 && let Some(activity) = map::get::<Activity>(tables, key, seq)?
                 && is_any_wanted(tables, key, &[(seq, activity)])?
             {
-                self.heartbeats.record(lease, heartbeat, self.now);
-                wanted = Some(lease.id.number);
+                is_wanted = true;
                 break;
             }
         }
-        if wanted.is_some() {
+        let has_lease = held.is_some();
+        // A rejected heartbeat counts, too. Compensation must not start while a canceled activity is known to be running.
+        if let Some(lease) = held {
+            self.heartbeats.record(lease, heartbeat, self.now);
+            self.confirm(lease.id.number);
+        }
+        if is_wanted {
             return Ok(true);
         }
         // The worker may run an activity whose lease this leader has lost or never known.
         let (open, is_complete) = self.possible_senders(tables, key, sender)?;
         Ok(is_any_wanted(tables, key, &open)? || !(is_complete || has_lease))
+    }
+
+    /// Forgets the heartbeats of ended leases, and confirms the leases for which one without a sender has counted since the last call.
+    pub(super) fn sweep_heartbeats(&mut self) {
+        for number in self.heartbeats.sweep(&self.leases, &self.tracker) {
+            self.confirm(number);
+        }
     }
 
     /// Returns the open activities that may have sent a heartbeat, and whether these are all.

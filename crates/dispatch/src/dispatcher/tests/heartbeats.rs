@@ -128,6 +128,32 @@ fn only_some_ends_of_an_execution_stop_its_activities() {
 }
 
 #[test]
+fn a_heartbeat_restarts_the_limit_of_leases_in_doubt() {
+    for (sender, kept) in [(Task(2), [false, true]), (Any, [true, true])] {
+        let mut fixture = Fixture::new();
+        let stream = fixture.stream(2, None);
+        let leases = fixture.run_activities("a", 2, &stream);
+        for lease in &leases {
+            fixture
+                .dispatcher
+                .leases
+                .doubt(lease.number, fixture.now, 2 * MINUTE);
+        }
+        fixture.now = fixture.now + MINUTE;
+        fixture.beat(sender);
+        let mut leased_after_a_minute = || {
+            fixture.dispatcher.sweep();
+            fixture.now = fixture.now + MINUTE;
+            fixture.dispatcher.time_is(fixture.now);
+            fixture.take_back_reconnecting();
+            [0, 1].map(|it| fixture.dispatcher.leases.contains(leases[it]))
+        };
+        assert_eq!(leased_after_a_minute(), kept);
+        assert_eq!(leased_after_a_minute(), [false; 2]);
+    }
+}
+
+#[test]
 fn a_leader_that_lacks_the_lease_accepts_the_heartbeat() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(1, None);

@@ -192,3 +192,49 @@ async fn a_terminated_activity_is_told_to_stop_and_keeps_its_slot_until_it_retur
         node.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_canceled_activity_is_told_to_stop_and_its_cleanup_is_not() {
+    let (node, neighbour) = Node::start_beside(Config::default()).await;
+    let mut worker = SlowWorker::connect(neighbour.client()).await;
+    let token = worker.take_activity("a").await;
+    let cancel = RaiseEventRequest {
+        instance_id: "a".to_owned(),
+        name: "longhaul.cancel".to_owned(),
+        input: None,
+    };
+    worker.client.raise_event(cancel).await.expect("canceled");
+    // The leader decides which calls are canceled in a commit of its own.
+    let stopped = async { while worker.heartbeat("a", json!(null)).await.is_ok() {} };
+    tokio::time::timeout(Duration::from_secs(30), stopped)
+        .await
+        .expect("in time");
+    for data in [
+        json!({"task": 3}),
+        json!({"token": token, "progress": "stopping"}),
+    ] {
+        assert_eq!(
+            worker.heartbeat("a", data).await,
+            Err(Code::FailedPrecondition)
+        );
+    }
+    assert_eq!(progress(&node, "a").await.as_deref(), Some("stopping"));
+
+    let returned = ActivityResponse {
+        instance_id: "a".to_owned(),
+        task_id: 3,
+        completion_token: token,
+        ..Default::default()
+    };
+    worker
+        .client
+        .complete_activity_task(returned)
+        .await
+        .expect("committed");
+    worker.turn(schedules(4, "Undo")).await;
+    let (_, token) = worker.next().await;
+    for data in [json!(null), json!({"task": 4}), json!({"token": token})] {
+        assert_eq!(worker.heartbeat("a", data).await, Ok(()));
+    }
+    node.stop().await;
+}
