@@ -39,7 +39,7 @@ fn queues(numbers: std::ops::Range<usize>) -> Change {
 #[test]
 fn the_first_number_beyond_each_bound_is_rejected() {
     #[rustfmt::skip]
-    let cases: [(&str, u32, u32, Set); 17] = [
+    let cases: [(&str, u32, u32, Set); 18] = [
         ("concurrency", 1, 0, |it, n| it.limits.concurrency = Some(n)),
         ("instances", 1, 0, |it, n| it.limits.instances = Some(n)),
         ("tenantConcurrency", 1, 0, |it, n| it.tenant_limits.concurrency = Some(n)),
