@@ -156,9 +156,10 @@ impl WorkerStreams {
             return;
         };
         let doubt_max = match (worker.reconnects, &state.spec.worker_id) {
-            (Reconnects::WhenIdle | Reconnects::WithoutResults, _) => IDLE_DOUBT_MAX,
+            (Reconnects::WithoutResults, _) | (Reconnects::WhenIdle, Some(_)) => IDLE_DOUBT_MAX,
             (Reconnects::WhileRunning, Some(_)) => NAMED_DOUBT_MAX,
-            (Reconnects::WhileRunning, None) => UNSEEN_MAX,
+            // The stream may be that of another process, while the worker still runs its items.
+            (_, None) => UNSEEN_MAX,
         };
         let known = &self.0.leases;
         let mut leases = known.resume(worker.identity, state.id, doubt_max);

@@ -187,6 +187,14 @@ fn a_doubt_ends_sooner_if_enough_runs_of_the_activity_were_short() {
 }
 
 #[test]
+fn a_lease_in_doubt_occupies_no_slot_after_its_end() {
+    let mut fixture = Fixture::new();
+    let (_, stream) = fixture.return_to_new_stream();
+    fixture.dispatcher.void_activities(&Fixture::key("a"));
+    assert_eq!(stream.state.free(WorkKind::Activity), 1);
+}
+
+#[test]
 fn a_long_run_is_recorded() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
