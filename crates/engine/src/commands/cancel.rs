@@ -172,8 +172,13 @@ fn deliver(
 ) -> Result<(), TableFault> {
     let (real, notice) = (context.real, notice(context, key)?);
     let (kept, replies) = (BTreeSet::from_iter(kept), BTreeSet::from_iter(replies));
+    let is_notice = |it: &InboxMessage| events::is_notice(&it.event);
+    let is_forced = existing(context, key)?.request.force;
+    if is_forced {
+        inbox::remove(context, key, is_notice)?;
+    }
     let mut has_failed_calls = false;
-    let unread = inbox::bring_forward(context, key, Some(notice), |message| {
+    let mut unread = inbox::bring_forward(context, key, Some(notice.clone()), |message| {
         let failure = match read(&message.event) {
             Stored::TaskCompleted(id) | Stored::TaskFailed(id) if kept.contains(&id) => {
                 return true;
@@ -184,6 +189,11 @@ fn deliver(
         has_failed_calls |= failure.is_some();
         failure.map(|it| message.event = it).is_some()
     })?;
+    if is_forced && !has_failed_calls {
+        // A single event after a caught failure looks like a deferred cancellation, which must not interrupt any wait.
+        inbox::bring_forward(context, key, Some(notice), |it| is_notice(it))?;
+        unread += 1;
+    }
     let cancellation = existing(context, key)?;
     (cancellation.phase, cancellation.unread) = (Phase::Delivered, unread);
     cancellation.has_failed_calls = has_failed_calls;

@@ -290,6 +290,24 @@ fn only_a_caught_failure_defers() {
 }
 
 #[test]
+fn a_forced_cancellation_that_fails_no_call_sends_the_event_twice() {
+    for is_deferred_first in [false, true] {
+        let mut stage = Stage::with(vec![call(1, "Pay")]);
+        stage.fail("x", 1);
+        stage.act("x", Vec::new());
+        if is_deferred_first {
+            stage.cancel("x");
+            assert_eq!(stage.news("x"), [EVENT]);
+        }
+        stage.raise("x", "Approved");
+        stage.run("x", request("x", true));
+        assert_eq!(stage.news("x"), [EVENT, EVENT]);
+        stage.act("x", vec![call(2, "Undo")]);
+        assert_eq!(stage.news("x"), ["Approved"]);
+    }
+}
+
+#[test]
 fn force_reaches_a_child_that_has_deferred() {
     let mut stage = Stage::with(vec![child(1, "part")]);
     stage.act("part", vec![call(1, "Pay")]);

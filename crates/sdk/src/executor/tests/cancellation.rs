@@ -206,6 +206,13 @@ fn a_second_event_forces_a_deferred_cancellation() {
     assert_eq!(turns.next([cancel()]), "canceled");
 }
 
+#[test]
+fn two_events_in_one_turn_force_a_cancellation() {
+    let mut turns = Turns::start("compensates");
+    turns.next([failed(1)]);
+    assert_eq!(turns.next([cancel(), cancel()]), "canceled");
+}
+
 async fn insists(ctx: Ctx, (): ()) -> Result<u32> {
     while ctx.call(broken, ()).await.is_err() {}
     ctx.event(GO).await
