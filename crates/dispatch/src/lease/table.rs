@@ -208,10 +208,12 @@ impl LeaseTable {
                 effects.woken.push((stream.spec.hub, kind, class));
             }
             self.remove_from_stream(stream.id, number);
-            if lease.owes_response && kind == WorkKind::Activity {
+            // If the worker has dropped the result of a lease in doubt, nothing would ever free its slot.
+            let may_respond = lease.owes_response && lease.doubt.is_none();
+            if may_respond && kind == WorkKind::Activity {
                 stream.occupy(lease.item.key(), lease.id);
             }
-            stream.end_lease(kind, number, !lease.owes_response);
+            stream.end_lease(kind, number, !may_respond);
         }
         Some(lease)
     }

@@ -124,6 +124,7 @@ pub(super) async fn complete(
         // Boxed, because it would enlarge the future of every call.
         None => Box::pin(partition.activity_lease_of(&key, response.task_id)).await,
     };
+    let is_leased = lease.is_some();
     let superseded = || {
         // A result above the limit becomes a failure, too.
         let result = from_proto::activity_result((*response).clone(), &context.limits_in(hub));
@@ -138,5 +139,8 @@ pub(super) async fn complete(
         Some(interceptor) => interceptor.activity(partition, lease, result).await?,
         None => partition.complete_activity(lease, result).await?,
     }
-    Ok(Completed::Yes)
+    Ok(match is_leased {
+        true => Completed::Yes,
+        false => Completed::Superseded,
+    })
 }

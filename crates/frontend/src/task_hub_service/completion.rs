@@ -98,8 +98,9 @@ impl CompletionContext {
                     let completed = complete_activity_task::complete(
                         &self, &partition, hub, lease, worker, response,
                     );
-                    if let Completed::NotLeased(_) = completed.await? {
-                        partition.reject_stale(hub, work).await?;
+                    let completed = completed.await?;
+                    if !matches!(completed, Completed::Yes) {
+                        completed.or_stale(&partition, hub, work).await?;
                         return Ok(CompletionResult::Late);
                     }
                 }
@@ -197,6 +198,8 @@ fn decode<M: Message + Default>(message: Bytes) -> Result<M, ProposeError> {
 pub(crate) enum Completed<M> {
     /// It did, and is committed or buffered.
     Yes,
+    /// Its lease had ended, but it is committed as the first successful result of its activity.
+    Superseded,
     /// No such item is leased here: the message is returned for the node that may know the lease.
     NotLeased(M),
 }
@@ -210,7 +213,7 @@ impl<M> Completed<M> {
         work: WorkKind,
     ) -> Result<(), ProposeError> {
         match self {
-            Self::Yes => Ok(()),
+            Self::Yes | Self::Superseded => Ok(()),
             Self::NotLeased(_) => partition.reject_stale(hub, work).await,
         }
     }
@@ -244,6 +247,8 @@ where
     let again = match (here(partition.clone(), message).await, again) {
         (Ok(Completed::Yes), Some(again)) if !client.is_at(&partition) => again,
         (Ok(Completed::Yes), _) => return Ok(false),
+        (Ok(Completed::Superseded), Some(again)) if !client.is_at(&partition) => again,
+        (Ok(Completed::Superseded), _) => return Ok(true),
         (Ok(Completed::NotLeased(message)), _) => {
             let message = encode(&message);
             // Boxed, because it is rare and would enlarge the future of every call.

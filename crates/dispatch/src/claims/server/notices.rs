@@ -44,9 +44,11 @@ impl Notices {
         let streams = waiting.freed.entry(caller).or_default();
         let freed = streams.entry(stream).or_default();
         freed.slots[slot.kind as usize] += 1;
-        // Nodes only track the leases of activities.
-        if slot.kind == WorkKind::Activity {
+        // Nodes do not track the leases of turns.
+        if slot.kind != WorkKind::Orchestration {
             freed.ended.extend(slot.ended);
+        }
+        if slot.kind == WorkKind::Activity {
             freed.without_response += u32::from(!slot.has_response);
             freed
                 .occupying
