@@ -283,7 +283,7 @@ groups:
             {{ $labels.hub }}
           description: >-
             Longhaul discards these results because it has reassigned the work, which may run twice. Check whether
-            workers are disconnecting or exceeding the timeouts in the `work_items` settings.
+            workers are disconnecting or exceeding the timeouts of their task queues.
 
       - alert: LonghaulDiskSlow
         expr: >-

@@ -137,16 +137,16 @@ that manage the limits in their own task hubs.
 For some calls, the required permission depends on the request:
 
 - Starting an instance also requires `manage` if it replaces a running instance.
-- Adding events requires `start` for external events, and `manage` for suspend, resume and terminate events. Sub-orchestration
-  results, lock requests and lock releases also require `work` or `manage`.
+- Adding events requires `start` for external events and heartbeats, and `manage` for suspend, resume, cancel and terminate events.
+  Sub-orchestration results, lock requests and lock releases also require `work` or `manage`.
 - A worker without `read` can fetch an instance's history only for a work item, and only while that item is leased.
 - Creating a task hub also requires `own` if it replaces an existing task hub.
 
 No role can access `longhaul-jobs`, the internal task hub for batch jobs. `Hello` and `Ping` reveal nothing about task hubs that
 the caller has no permissions on.
 
-The audit log records every denied request. Calls marked *on change* below are also recorded when they replace, suspend, resume
-or terminate an instance, or when a user makes them from the dashboard.
+The audit log records every denied request. Calls marked *on change* below are also recorded when they replace, suspend, resume,
+cancel or terminate an instance, or when a user makes them from the dashboard.
 ";
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub enum Right {
     Read = 1,
     /// Start instances, raise events and signal entities.
     Start = 1 << 1,
-    /// Suspend, resume, terminate, restart, rewind, retry and purge; change schedules, and delete entities.
+    /// Suspend, resume, cancel, terminate, restart, rewind, retry and purge; change schedules, and delete entities.
     Manage = 1 << 2,
     /// Take work items and complete them.
     Work = 1 << 3,
@@ -60,9 +60,9 @@ impl Right {
     pub fn allows(self) -> &'static str {
         match self {
             Self::Read => "view instances and entities, including payloads",
-            Self::Start => "start instances, raise events and signal entities",
+            Self::Start => "start instances, raise events, send heartbeats and signal entities",
             Self::Manage => {
-                "suspend, resume, terminate, restart, rewind, retry and purge instances; manage batch jobs and schedules"
+                "suspend, resume, cancel, terminate, restart, rewind, retry and purge instances; release workers; manage batch jobs and schedules"
             }
             Self::Work => "receive and complete work items",
             Self::Configure => "create, change and delete task queues and their limits",
