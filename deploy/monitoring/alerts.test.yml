@@ -657,7 +657,7 @@ tests:
               summary: 12 activity results per minute are arriving too late in task hub orders
               description: >-
                 Longhaul discards these results because it has reassigned the work, which may run twice. Check whether
-                workers are disconnecting or exceeding the timeouts in the `work_items` settings.
+                workers are disconnecting or exceeding the timeouts of their task queues.
 
   - name: a disk fills up
     interval: 10s
