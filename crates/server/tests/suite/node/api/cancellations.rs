@@ -103,7 +103,7 @@ fn approval(turn: &Turn<'_>, listens: bool) -> Vec<OrchestratorAction> {
     Vec::from_iter(action)
 }
 
-/// Catches the failure of its first activity, and then books.
+/// Catches the failure of its first activity, and then books. The instance `parent` has a child book instead.
 fn fallback(turn: &Turn<'_>) -> Vec<OrchestratorAction> {
     let id = Progress::of(turn).next_action_id();
     let failures = turn.events().filter_map(|it| match it {
@@ -112,6 +112,9 @@ fn fallback(turn: &Turn<'_>) -> Vec<OrchestratorAction> {
     });
     match (id, &Vec::from_iter(failures)[..]) {
         (1, _) => vec![actions::schedule_activity(id, "Fail", None)],
+        (2, [_]) if turn.instance_id == "parent" => {
+            vec![actions::create_child(id, "Trip", "child".to_owned(), None)]
+        }
         (2, [_]) => vec![actions::schedule_activity(id, "Book", None)],
         (_, [_, second]) => vec![actions::fail(id, second.clone())],
         _ => Vec::new(),
@@ -349,6 +352,30 @@ async fn events_and_batch_jobs_cancel_too() {
         assert_eq!(instance["cancellation"]["reason"], reason);
     }
     assert_eq!(listed(&node, "-canceled:true").await, ["spared"]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn batch_jobs_neither_interrupt_a_compensating_child_nor_withdraw_a_cancellation() {
+    let (dir, agency) = (new_dir(), Agency::new());
+    let node = start_in(&dir).await;
+    let worker = agency.work(&node).await;
+    let parent = begin(&node, "Fallback", "parent").await;
+    until_booking(&node, &parent).await;
+    for (action, changed) in [("cancel", 1), ("resume", 0)] {
+        let request = json!({ "action": action, "q": "status:running", "confirm": "default" });
+        let job = done(&node, &format!("{HUB}/batches"), request).await;
+        let path = format!("{HUB}/batches/{}", job["id"].as_str().expect("an id"));
+        let job = until(&node, &path, |it| it["state"] != "running").await;
+        assert_eq!(job["done"], changed, "{job}");
+        assert_eq!(job["skipped"], 2 - changed, "{job}");
+        flagged(&node, &parent, "cancel-deferred").await;
+        assert_eq!(listed(&node, "canceled:false").await, ["child"]);
+    }
+    agency.bookings.add_permits(1);
+    let child = ended(&node, &format!("{HUB}/orchestrations/child")).await;
+    assert_eq!(child["status"], "Completed");
+    worker.stop().await;
     node.stop().await;
 }
 
