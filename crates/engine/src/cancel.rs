@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Timestamp};
 
-pub(crate) use self::calls::has_failed_cleanup;
+pub(crate) use self::calls::{has_failed_cleanup, retried_children};
 pub use self::events::reason_in;
 pub use self::plan::{Delivery, LeaderFacts, Next, Outlook, Plan, PlannedCall, next, plan};
 use crate::dispatch::will_be_suspended;
@@ -160,8 +160,6 @@ pub enum Step {
     },
     /// Lets the cleanup continue.
     Proceed {
-        /// The numbers of the children that retry canceled ones. They are canceled, too.
-        children: Vec<u64>,
         /// The action IDs of the backoff timers that fire now.
         timers: Vec<i32>,
         /// Whether further retries may follow.

@@ -124,6 +124,27 @@ pub(crate) fn has_failed_cleanup(runs: &[Bytes]) -> bool {
     last_attempts.any(|it| it.end.is_some_and(|end| end.has_failed) && !was_canceled(events, it))
 }
 
+/// Returns the action IDs of the children with which the last turn repeats canceled ones after a timer has fired.
+///
+/// This is also used inside [`crate::apply()`].
+pub(crate) fn retried_children(runs: &[Bytes]) -> BTreeSet<i32> {
+    let events = unframed(runs);
+    let begins = events
+        .iter()
+        .rposition(|it| read(it) == Stored::TurnStarted)
+        .unwrap_or(0);
+    let is_fired = |it: &Bytes| matches!(read(it), Stored::TimerFired(_));
+    if !events[begins..].iter().any(is_fired) {
+        return BTreeSet::new();
+    }
+    let calls = calls_in(&events);
+    let children = || calls.iter().filter(|it| it.action.kind == WorkKind::Child);
+    let canceled = children().filter(|it| was_canceled(&events, it));
+    let canceled = BTreeSet::from_iter(canceled.map(identity));
+    let retried = children().filter(|it| it.index > begins && canceled.contains(&identity(it)));
+    retried.map(|it| it.id).collect()
+}
+
 fn unframed(runs: &[Bytes]) -> Vec<Bytes> {
     let frames = runs.iter().cloned().flat_map(Frames::new);
     frames.flatten().collect()

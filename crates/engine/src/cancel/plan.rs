@@ -12,7 +12,7 @@ use crate::command::Command;
 use crate::commands::rewind::actions::{Entry, WorkKind};
 use crate::dispatch::{committed_history, will_be_suspended};
 use crate::history::read::{Stored, activity_tags, read};
-use crate::instance::{Activity, Child, InboxMessage, Instance, Status, Tags, Timer};
+use crate::instance::{Activity, InboxMessage, Instance, Status, Tags, Timer};
 use crate::key::InstanceKey;
 use crate::lists::{map, queue};
 use crate::tables::{TableFault, Tables};
@@ -388,7 +388,7 @@ impl Subject<'_> {
         Ok(Some(Step::Deliver { kept, replies }))
     }
 
-    /// Returns the commands that fail the retries of canceled calls, or else the one that lets the cleanup continue.
+    /// Returns the commands that fail the retries of canceled activities, or else the one that lets the cleanup continue.
     fn stop_retries(
         &self,
         tables: &mut dyn Tables,
@@ -396,7 +396,6 @@ impl Subject<'_> {
     ) -> Result<Vec<Command>, TableFault> {
         let calls = self.calls(tables)?;
         let repeats = BTreeSet::from_iter(calls.repeats().map(|it| it.id));
-        let mut children = Vec::new();
         if !repeats.is_empty() {
             let is_current = |it: &Activity| it.awaited_by == self.instance.execution;
             let is_repeat = |_, it: &Activity| is_current(it) && repeats.contains(&it.task_id);
@@ -404,10 +403,6 @@ impl Subject<'_> {
             if !drops.is_empty() {
                 return Ok(drops);
             }
-            map::visit(tables, self.key, |seq, it: &Child| {
-                children.extend(repeats.contains(&it.task_id).then_some(seq));
-                ControlFlow::Continue(())
-            })?;
         }
         let backoffs = || calls.backoffs().filter(|it| it.is_canceled);
         // A timer after the first failure may also be a pause in the cleanup.
@@ -417,7 +412,6 @@ impl Subject<'_> {
         };
         Ok(vec![
             self.advance(Step::Proceed {
-                children,
                 timers: backoffs()
                     .filter(is_hastened)
                     .map(|it| it.timer_id)

@@ -13,6 +13,7 @@ use super::ending::End;
 use super::{descendants, terminate, timers};
 use crate::cancel::{
     Advance, Cancellation, Phase, Request, RetryWatch, Step, events, has_failed_cleanup,
+    retried_children,
 };
 use crate::command::CompleteTurn;
 use crate::dispatch::{committed_history, will_be_suspended};
@@ -126,25 +127,9 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
             queue::push_back(context.tables, key, notice)?;
         }
         Step::Deliver { kept, replies } if has_stopped => deliver(context, key, kept, replies)?,
-        Step::Proceed {
-            children,
-            timers,
-            watches,
-        } if is_watched => {
+        Step::Proceed { timers, watches } if is_watched => {
             let cancellation = existing(context, key)?;
             cancellation.retry_watch = watch_if(watches || cancellation.unread > 0);
-            let request = cancellation.request.clone();
-            for seq in children {
-                if let Some(child) = map::get::<Child>(context.tables, key, seq)? {
-                    descendants::send_cancellation(
-                        context,
-                        key,
-                        (&advance.execution, seq),
-                        child.instance,
-                        &request,
-                    );
-                }
-            }
             if !timers.is_empty() {
                 timers::fire_early(context, key, &advance.execution, &timers)?;
             }
@@ -288,6 +273,7 @@ pub(crate) fn follow_turn(
     let (has_ended, is_terminating) = (instance.status.is_terminal(), instance.is_terminating());
     // A new generation has lost the results of the last one.
     let is_new = instance.history.events == 0;
+    let has_children = !instance.children.is_empty();
     let cancellation = existing(context, key)?;
     cancellation.unread = match has_ended || is_new {
         true => 0,
@@ -308,6 +294,9 @@ pub(crate) fn follow_turn(
                 RetryWatch::On if !has_ended && !is_new => RetryWatch::Due,
                 _ => RetryWatch::Off,
             };
+            if cancellation.retry_watch == RetryWatch::Due && has_children {
+                cancel_retried_children(context, key)?;
+            }
         }
         Phase::Delivered if is_read => {
             // Source: the .NET SDK does not end an orchestration while it has a timer.
@@ -323,6 +312,30 @@ pub(crate) fn follow_turn(
     context
         .effects
         .push(Effect::CancellationChanged { key: key.clone() });
+    Ok(())
+}
+
+/// Cancels the children with which the last turn retries canceled ones. This cannot wait for the leader: the message has to follow
+/// the start directly, so that the child ends before its first turn.
+fn cancel_retried_children(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let retried = retried_children(&committed_history(context.tables, key)?.unwrap_or_default());
+    if retried.is_empty() {
+        return Ok(());
+    }
+    let request = existing(context, key)?.request.clone();
+    let instance = context.tables.instance(key)?.expect("it is live");
+    let execution = instance.execution.clone();
+    for (seq, child) in map::first::<Child>(context.tables, key, usize::MAX)? {
+        if retried.contains(&child.task_id) {
+            descendants::send_cancellation(
+                context,
+                key,
+                (&execution, seq),
+                child.instance,
+                &request,
+            );
+        }
+    }
     Ok(())
 }
 

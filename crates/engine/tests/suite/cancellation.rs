@@ -410,6 +410,27 @@ fn retries_of_a_canceled_call_fail_without_running() {
 }
 
 #[test]
+fn a_retry_of_a_canceled_child_ends_before_its_first_turn() {
+    let mut stage = Stage::with(vec![child(1, "first")]);
+    stage.has_go_worker = true;
+    stage.cancel("x");
+    let mut repeating_as_cleanup = stage.clone();
+    repeating_as_cleanup.act("x", vec![child(2, "second")]);
+    assert_eq!(repeating_as_cleanup.phase("second"), None);
+
+    stage.act("x", vec![timer(2)]);
+    // The leader has not looked at this turn yet.
+    stage.turn("x", vec![child(3, "second")]);
+    stage.settle();
+    assert!(stage.live("second").never_ran());
+    stage.lead();
+    assert_eq!(
+        stage.news("x"),
+        ["3 canceled: the sub-orchestration was canceled"]
+    );
+}
+
+#[test]
 fn uncancelable_activities_run_and_keep_their_results() {
     let calls = vec![
         uncancelable(1, "Release"),

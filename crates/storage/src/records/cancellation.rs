@@ -112,12 +112,8 @@ pub(super) fn advance_to_wire(advance: &Advance) -> wire::AdvanceCancellation {
             kept_task_ids: kept,
             request_ids: replies.iter().map(|it| text_to_wire(it)).collect(),
         }),
-        Step::Proceed {
-            children,
-            timers,
-            watches,
-        } => a::Step::Proceed(a::Proceed {
-            children,
+        Step::Proceed { timers, watches } => a::Step::Proceed(a::Proceed {
+            children: Vec::new(),
             timer_ids: timers,
             watches,
         }),
@@ -145,7 +141,6 @@ pub(super) fn advance(advance: wire::AdvanceCancellation) -> Result<Box<Advance>
             }
         }
         a::Step::Proceed(it) => Step::Proceed {
-            children: it.children,
             timers: it.timer_ids,
             watches: it.watches,
         },

@@ -2,6 +2,7 @@
 
 use longhaul_engine::attention::Reason;
 use longhaul_engine::cancel::{OVERDUE, Phase, Request};
+use longhaul_engine::lists::InlineLimit;
 use longhaul_limiter::Definition;
 
 use super::waiting_work::{attention, complete_next_turn, define, elect_again, in_memory, pass};
@@ -103,7 +104,12 @@ async fn activities_on_disk_are_dropped_without_a_worker_and_stay_out_of_memory(
     let mut has_changed_leader = false;
     for _ in 0..100_000 {
         let (phase, open) = state_after(&node, Duration::from_millis(1)).await;
-        assert!(in_memory(&node).0 <= 2 * WINDOW);
+        // A new leader also queues the activities in the record, because the request has changed that.
+        let queued = in_memory(&node).0;
+        assert!(
+            queued <= InlineLimit::DEFAULT.entries + 2 * WINDOW,
+            "{queued}"
+        );
         if phase == Phase::Delivered {
             return assert_eq!((open, in_memory(&node).0), (0, 1));
         }

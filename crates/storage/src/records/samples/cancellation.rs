@@ -79,7 +79,6 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
         (
             "command-cancel-proceed",
             advance(Step::Proceed {
-                children: vec![8],
                 timers: vec![9],
                 watches: true,
             }),

@@ -33,11 +33,7 @@ pub(super) fn any_advance() -> impl Strategy<Value = Box<Advance>> {
         ids().prop_map(|timers| Step::Postpone { timers }),
         Just(Step::Defer),
         (ids(), vec(any_text(), 0..3)).prop_map(|(kept, replies)| Step::Deliver { kept, replies }),
-        (seqs(), ids(), any::<bool>()).prop_map(|(children, timers, watches)| Step::Proceed {
-            children,
-            timers,
-            watches
-        }),
+        (ids(), any::<bool>()).prop_map(|(timers, watches)| Step::Proceed { timers, watches }),
     ];
     let parts = (any_instance_key(), any_execution(), any::<u64>(), step);
     parts.prop_map(|(key, execution, turn, step)| {
