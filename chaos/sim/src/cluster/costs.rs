@@ -114,6 +114,7 @@ pub(super) fn without_faults(
     let plan = ClusterPlan {
         seed,
         nodes: nodes.into(),
+        replicas: nodes.min(3).into(),
         tick: Duration::from_millis(2),
         latency: 1,
         zones: 0,

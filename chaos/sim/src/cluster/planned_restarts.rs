@@ -50,6 +50,7 @@ struct Restarts {
 #[must_use]
 pub fn repeats_in_restarts(nodes: u16, are_replaced: bool, seed: u64) -> usize {
     let mut simulation = without_faults(nodes, 4, Vec::new(), seed);
+    simulation.plan.tick = Duration::from_millis(5);
     simulation.form();
     let until = Duration::ZERO;
     let mut run = Restarts {

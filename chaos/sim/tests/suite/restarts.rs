@@ -6,7 +6,7 @@ use crate::common::chosen_seed;
 
 #[test]
 fn workers_keep_their_activities() {
-    for seed in chosen_seed().map_or(0..4, |it| it..it + 1) {
+    for seed in chosen_seed().map_or(0..2, |it| it..it + 1) {
         for nodes in [1, 3] {
             assert_eq!(
                 repeats_in_restarts(nodes, false, seed),

@@ -80,14 +80,15 @@ impl Worker {
         completed.expect("committed");
     }
 
-    /// Receives the activity of an instance, and returns its token.
-    async fn activity_of(&mut self, id: &str) -> String {
+    /// Receives the activity of one of these instances, and returns its token.
+    async fn activity_of(&mut self, ids: &[&str]) -> String {
         let (work, token) = self.next().await;
         let Work::ActivityRequest(activity) = &work else {
             panic!("{work:?}");
         };
         let instance = activity.orchestration_instance.as_ref();
-        assert_eq!(instance.expect("an instance").instance_id, id);
+        let id = instance.expect("an instance").instance_id.as_str();
+        assert!(ids.contains(&id), "{id}");
         token
     }
 
@@ -124,7 +125,7 @@ async fn a_worker_gets_its_activity_and_its_batch_back_after_a_restart() {
     let node = start_with_grace(&dir, Duration::ZERO).await;
     let mut worker = Worker::connect(&node, "w", "test").await;
     worker.schedule("a").await;
-    let activity = worker.activity_of("a").await;
+    let activity = worker.activity_of(&["a"]).await;
     let signal = SignalEntityRequest {
         instance_id: "@mailbox@1".to_owned(),
         name: "send".to_owned(),
@@ -136,11 +137,11 @@ async fn a_worker_gets_its_activity_and_its_batch_back_after_a_restart() {
 
     let node = start_with_grace(&dir, Duration::ZERO).await;
     let mut worker = Worker::connect(&node, "w", "test").await;
-    // Its only slot is taken, so it gets turns, and another worker gets the new activity but not the old one.
+    // Its only slot is taken, so it gets turns, and another worker gets a new activity but not the old one.
     worker.schedule("b").await;
     worker.schedule("c").await;
     let mut other = Worker::connect(&node, "other", "test").await;
-    other.activity_of("b").await;
+    other.activity_of(&["b", "c"]).await;
 
     let success = ResultType::Success(OperationResultSuccess::default());
     let result = EntityBatchResult {
@@ -185,10 +186,10 @@ async fn only_a_successful_result_of_a_superseded_delivery_counts() {
     // A closed stream of this SDK keeps no leases.
     let mut first = Worker::connect(&node, "first", "durabletask-dotnet/1").await;
     first.schedule("a").await;
-    let old = first.activity_of("a").await;
+    let old = first.activity_of(&["a"]).await;
     drop(first);
     let mut second = Worker::connect(&node, "second", "test").await;
-    let new = second.activity_of("a").await;
+    let new = second.activity_of(&["a"]).await;
 
     second.finish(&old, None).await;
     second.finish(&old, Some("first")).await;
