@@ -120,6 +120,9 @@ impl World {
             Step::Result => {
                 if let Some(lease) = self.activities.pop_front() {
                     self.fixture.finish(lease);
+                    // Frees the slot if the activity's lease has ended meanwhile.
+                    let responded = crate::Responded::Lease(lease);
+                    self.fixture.worker_streams.note_response(&responded);
                 }
             }
             Step::GiveBack { backoff } => {
@@ -204,7 +207,10 @@ impl World {
         for which in 0..IDS.len() {
             self.step(Step::Event, which);
         }
+        let mut rounds = 0;
         while report::queued(&self.fixture.dispatcher) > 0 {
+            rounds += 1;
+            assert!(rounds < 1_000, "the queued items are not claimed");
             self.step(Step::ClaimTurns, 0);
             self.step(Step::ClaimActivities, 0);
             while !self.turns.is_empty() {
