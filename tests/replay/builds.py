@@ -15,7 +15,6 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SDK = ROOT / "tests/sdk"
-WORKERS = ROOT / "tests/replay/workers"
 CACHE = Path(os.environ.get("LONGHAUL_CACHE") or Path.home() / ".cache/longhaul")
 TOOLS = {"javascript": ["node", "npm"], "java": ["javac", "mvn"], "go": ["go"]}
 UNAVAILABLE = r"ENOTFOUND|EAI_AGAIN|ECONNREFUSED|NU1301|(Could not|Failure to) transfer|dial tcp|nor micromamba"
@@ -32,13 +31,13 @@ PROJECT = """<Project Sdk="Microsoft.NET.Sdk">
 
 
 @cache
-def worker(sdk: str) -> list[str]:
-    """Returns the command that runs the worker."""
+def worker(sdk: str, suite: str = "replay") -> list[str]:
+    """Returns the command that runs the worker of a suite, which is a directory in tests."""
     for tool in TOOLS.get(sdk, []):
         if not shutil.which(tool):
             pytest.skip(f"there is no {tool}")
     builders = {"python": _python, "dotnet": _dotnet, "javascript": _javascript, "java": _java, "go": _go, "rust": _rust}
-    return [str(word) for word in builders[sdk]()]
+    return [str(word) for word in builders[sdk](ROOT / "tests" / suite / "workers")]
 
 
 def _run(directory: Path, *command: str | Path) -> str:
@@ -64,16 +63,16 @@ def _built(build: Callable[[Path], object], *sources: Path) -> Path:
     return directory
 
 
-def _python() -> list[str | Path]:
-    return [sys.executable, WORKERS / "worker.py"]
+def _python(workers: Path) -> list[str | Path]:
+    return [sys.executable, workers / "worker.py"]
 
 
-def _javascript() -> list[str | Path]:
-    return ["env", f"LONGHAUL_JS_MODULES={_run(SDK, 'javascript/modules.sh')}", "node", WORKERS / "worker.mjs"]
+def _javascript(workers: Path) -> list[str | Path]:
+    return ["env", f"LONGHAUL_JS_MODULES={_run(SDK, 'javascript/modules.sh')}", "node", workers / "worker.mjs"]
 
 
-def _dotnet() -> list[str | Path]:
-    dotnet, source, pins = _run(SDK, "dotnet/dotnet.sh"), WORKERS / "Worker.cs", SDK / "dotnet/Scenarios.csproj"
+def _dotnet(workers: Path) -> list[str | Path]:
+    dotnet, source, pins = _run(SDK, "dotnet/dotnet.sh"), workers / "Worker.cs", SDK / "dotnet/Scenarios.csproj"
 
     def build(directory: Path) -> None:
         packages = re.findall(r'<PackageReference Include="Microsoft\..*/>', pins.read_text())
@@ -83,8 +82,8 @@ def _dotnet() -> list[str | Path]:
     return [dotnet, _built(build, source, pins) / "out/Worker.dll"]
 
 
-def _java() -> list[str | Path]:
-    source, pins = WORKERS / "Worker.java", SDK / "java/pom.xml"
+def _java(workers: Path) -> list[str | Path]:
+    source, pins = workers / "Worker.java", SDK / "java/pom.xml"
 
     def build(directory: Path) -> None:
         _run(pins.parent, "mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies", f"-DoutputDirectory={directory}")
@@ -93,13 +92,13 @@ def _java() -> list[str | Path]:
     return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{built}:{built}/*", "Worker"]
 
 
-def _go() -> list[str | Path]:
+def _go(workers: Path) -> list[str | Path]:
     """The source is in the module of the Go scenarios, which has the pins."""
-    source = SDK / "go/replay_worker/main.go"
+    source = SDK / "go" / f"{workers.parent.name.replace('-', '_')}_worker/main.go"
     return [_built(lambda to: _run(SDK / "go", "go", "build", "-o", to / "worker", source), source, SDK / "go/go.mod") / "worker"]
 
 
-def _rust() -> list[str | Path]:
+def _rust(_: Path) -> list[str | Path]:
     """The worker is an example of the crate `longhaul-replay`, which is built with the Rust tests."""
     program = Path(os.environ.get("CARGO_TARGET_DIR") or ROOT / "target") / "debug/examples/replay_worker"
     assert program.is_file(), f"there is no {program}; run `cargo build --example replay_worker`"

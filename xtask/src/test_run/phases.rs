@@ -44,7 +44,7 @@ pub(super) const PHASES: &[Phase] = &[
     suite("python", Computes, "the Python SDK, the data of all releases, and upgrades from the previous one", &["tests/sdk/python/run.sh"]).after(&[SERVER, "released-builds"]).needs(PYTHON).checks(756),
     suite("previous-release", Computes, "the SDK scenarios of the previous release", &["tests/releases/previous/run.sh"]).after(&[SERVER, "released-builds"])
         .needs(&["python3", "node", "javac", "mvn", "go"]).checks(1_097).only_in_complete_run(),
-    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(238)
+    suite("nuget", Computes, "the NuGet packages", &["tests/dotnet/run.sh"]).checks(242)
         .inputs(&["dotnet/", "proto/", "tests/sdk/dotnet/", "tests/quickstart/", "crates/frontend/src/backend_service/",
             "tests/sdk/java/pom.xml"]),
     suite("proxies", Waits, "SDKs behind nginx and Traefik", &["tests/proxy/run.sh"]).needs(PYTHON).checks(17)
@@ -65,6 +65,7 @@ pub(super) const PHASES: &[Phase] = &[
         .inputs(&["crates/replay/", "crates/process/", "crates/cli/src/manage/replay", "crates/sdk/", "crates/http-api/src/history/", "crates/http-api/src/routes/history.rs",
             "crates/http-types/src/history.rs", "docs/develop/replay.md", "tests/sdk/javascript/package", "tests/sdk/java/pom.xml", "tests/sdk/go/go.mod",
             "tests/sdk/go/replay_worker/", "tests/sdk/javascript/support/sdk.mjs", "tests/sdk/dotnet/Scenarios.csproj", PYTHON_SUPPORT]),
+    suite("long-running", Computes, "cancellation, heartbeats, deployments and restarts with each SDK", &["tests/long-running/run.sh"]).needs(PYTHON).checks(142),
     suite("quickstarts", Computes, "the programs of the manual and of the page Connect", &["tests/quickstart/run.sh", "--without", "README"]).needs(PYTHON).checks(32)
         .inputs(&["docs/start/quickstart.md", "docs/develop/", "crates/cli/src/manage/", "crates/sdk/", "crates/http-api/src/routes/connect", "crates/http-api/src/connecting.rs", "dotnet/", PYTHON_SUPPORT]),
     suite("sign-in", Computes, "sign-in with Azure's libraries", &["tests/sdk/identity/run.sh"]).needs(PYTHON).checks(31)

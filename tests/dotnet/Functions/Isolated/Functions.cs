@@ -82,6 +82,33 @@ public static class Functions
         }
     });
 
+    [FunctionName("Book")]
+    public static Task Book([ActivityTrigger] string input) => Bookings.Run(Input(input)!);
+
+    [FunctionName("Trip")]
+    public static string Trip([OrchestrationTrigger] string request) => Orchestrate<string, string>(request, async (context, _) =>
+    {
+        var retry = TaskOptions.FromRetryPolicy(new RetryPolicy(3, TimeSpan.FromHours(1)));
+        var attempted = new Stack<string>();
+        try
+        {
+            foreach (var part in Bookings.Parts)
+            {
+                attempted.Push(part);
+                await context.CallActivityAsync("Book", $"{context.InstanceId}|{part}", retry);
+            }
+            return "booked";
+        }
+        catch (TaskFailedException)
+        {
+            foreach (var part in attempted)
+            {
+                await context.CallActivityAsync("Book", $"{context.InstanceId}|undo-{part}");
+            }
+            throw;
+        }
+    });
+
     /// <summary>Adds 1 to a counter as many times as its input says, in critical sections.</summary>
     [FunctionName("Count")]
     public static string Count([OrchestrationTrigger] string request) => Orchestrate<int, int>(request, async (context, times) =>

@@ -27,6 +27,20 @@ public class Orchestrations(Server server, Apps apps) : IsolatedScenarios(server
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    public async Task A_canceled_saga_compensates_after_its_running_step(bool extendedSessions)
+    {
+        await using var client = await Client(extendedSessions);
+        var id = await client.ScheduleNewOrchestrationInstanceAsync("Trip");
+        await Bookings.Of(id).WhileHotelRuns(() => client.RaiseEventAsync(id, "longhaul.cancel", "customer withdrew"));
+        using var limit = new CancellationTokenSource(Waiting.Patience);
+        var ended = await client.WaitForInstanceCompletionAsync(id, getInputsAndOutputs: true, limit.Token);
+        Assert.Equal((OrchestrationRuntimeStatus.Terminated, "customer withdrew"), (ended.RuntimeStatus, ended.ReadOutputAs<string>()));
+        Assert.Equal(Bookings.Compensated, Bookings.Of(id).Journal);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
     public async Task A_client_controls_orchestrations(bool extendedSessions)
     {
         await using var client = await Client(extendedSessions);
