@@ -74,7 +74,8 @@ class EverySdk:
         canceled, open_states = instances(team, "canceled:true"), 0
         for nth, instance in enumerate(canceled):
             events = [json.loads(line) for line in team.cli(f"instance export {instance['instanceId']}").splitlines()]
-            [told] = (index for index, it in enumerate(events) if it.get("name") == "longhaul.cancel")
+            # An instance that was canceled while it was pending has no such event.
+            told = next((index for index, it in enumerate(events) if it.get("name") == "longhaul.cancel"), len(events))
             turns = [index for index, it in enumerate(events) if index > told and it["type"] == "OrchestratorStarted"]
             open_states += len(turns)
             for end in [*turns, len(events)]:
