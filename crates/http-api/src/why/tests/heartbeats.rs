@@ -20,7 +20,7 @@ fn progress_is_shown_with_its_age_and_is_a_payload() {
         &[worker(1, None)],
     );
     assert!(
-        why.summary.contains(" Last heartbeat 3s ago: "),
+        why.summary.contains(" Last heartbeat 3 s ago: "),
         "{}",
         why.summary
     );
