@@ -18,6 +18,7 @@ async fn hung_workers_are_shown_and_released() {
     running["heartbeats"] = json!([
         { "taskId": 3, "name": "Encode", "at": at, "progress": "frame 40\nof 900" }, { "taskId": 4, "name": "Scan", "at": at },
     ]);
+    let why = json!({ "asOf": at, "summary": "Activity Encode is running.", "waiting": false, "severity": "ok", "reasons": [] });
     let mut transcript = Vec::new();
     for (line, response) in [
         (
@@ -40,7 +41,7 @@ async fn hung_workers_are_shown_and_released() {
     ] {
         let api = FakeApi::start().await;
         api.respond(200, response);
-        api.respond(404, json!({}));
+        api.respond(200, why.clone());
         let ended = typed(&api, &Vec::from_iter(line.split(' '))).await;
         assert_eq!(ended.code, 0, "{ended:?}");
         transcript.push(format!("$ {line}\n{}\n{}", api.asked()[0], ended.results));
