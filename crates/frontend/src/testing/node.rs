@@ -112,6 +112,10 @@ impl Node {
         }
     }
 
+    pub(crate) fn service(&self) -> Server {
+        self.service.clone()
+    }
+
     pub(crate) async fn connect(&self) -> Connection {
         Connection::open(self.service.clone()).await
     }

@@ -1,6 +1,8 @@
 //! Tests the event that cancels an instance.
 
 use longhaul_auth::{AuditNotes, CallRights, Right, Rights};
+use longhaul_proto::backend::v1::backend_service_client::BackendServiceClient;
+use longhaul_proto::sidecar::task_hub_sidecar_service_client::TaskHubSidecarServiceClient;
 use tonic::Code;
 
 use super::*;
@@ -18,6 +20,9 @@ fn with_right<M>(message: M, right: Right, notes: &AuditNotes) -> tonic::Request
 async fn the_event_needs_the_right_to_manage_and_is_audited() {
     let node = node().await;
     let mut client = node.backend();
+    // These call the service directly, because a connection drops the extensions of a request.
+    let mut backend = BackendServiceClient::new(node.service());
+    let mut sidecar = TaskHubSidecarServiceClient::new(node.service());
     for is_backend in [false, true] {
         let id = is_backend.to_string();
         create(&mut client, &id).await;
@@ -36,7 +41,7 @@ async fn the_event_needs_the_right_to_manage_and_is_audited() {
                     instance: Some(instance),
                     event: Some(raised(name)),
                 };
-                client
+                backend
                     .add_event(with_right(request, right, &notes))
                     .await
                     .map(drop)
@@ -46,7 +51,7 @@ async fn the_event_needs_the_right_to_manage_and_is_audited() {
                     name: name.to_owned(),
                     ..Default::default()
                 };
-                node.client()
+                sidecar
                     .raise_event(with_right(request, right, &notes))
                     .await
                     .map(drop)
