@@ -113,7 +113,6 @@ pub(super) fn advance_to_wire(advance: &Advance) -> wire::AdvanceCancellation {
             request_ids: replies.iter().map(|it| text_to_wire(it)).collect(),
         }),
         Step::Proceed { timers, watches } => a::Step::Proceed(a::Proceed {
-            children: Vec::new(),
             timer_ids: timers,
             watches,
         }),
