@@ -12,7 +12,7 @@ import {
 } from "@tanstack/react-query";
 import { fieldsOf, type RewindOptions } from "../logic/rewinds";
 import { rememberCauses } from "../logic/causes";
-import { ApiError, get, path } from "./client";
+import { ApiError, change, get, path } from "./client";
 import type * as api from "./types";
 
 /** Asks who is signed in as soon as a request is refused, because the session may have ended. */
@@ -198,6 +198,16 @@ export const rewindPlan = (hub: string, id: string, options: RewindOptions = {})
     queryFn: ({ signal }) => get<api.RewindPlan>(`${instancePath(hub, id)}/rewind-plan`, fieldsOf(options), signal),
     gcTime: 0,
     refetchOnWindowFocus: false,
+  });
+
+/** The audit log records each plan, so it is read only once, and the key has no task hub at its beginning. */
+export const cancelPlan = (hub: string, id: string, force: boolean) =>
+  queryOptions({
+    queryKey: ["cancel-plan", hub, id, force],
+    queryFn: () => change<api.CancelPlan>("POST", `${instancePath(hub, id)}/cancel`, { force, dryRun: true }),
+    placeholderData: keepPreviousData,
+    staleTime: Infinity,
+    gcTime: 0,
   });
 
 export const comparison = (hub: string, left: string, right: string) =>

@@ -36,7 +36,7 @@ export function BatchItem({ batch }: { batch: Batch }) {
             onClick={() => cancel.mutate()}
             reason={cancel.isPending ? "The batch job is being canceled." : undefined}
           >
-            Cancel
+            Cancel job
           </ChangeButton>
         )}
       </div>

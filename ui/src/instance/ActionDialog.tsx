@@ -23,6 +23,7 @@ interface Form {
 interface About {
   title: string;
   verb: string;
+  dismiss?: string;
   means: string;
   danger?: true;
   fields: (keyof Form)[];
@@ -34,8 +35,8 @@ interface About {
 
 const withReason = ({ reason }: Form) => ({ ...(reason && { reason }) });
 
-/** Rewinds have a dialog of their own. */
-type SimpleAction = Exclude<ActionName, "rewind">;
+/** Rewinds and cancellations have dialogs of their own. */
+type SimpleAction = Exclude<ActionName, "rewind" | "cancel">;
 
 const ABOUT: Record<SimpleAction, About> = {
   retry: {
@@ -81,7 +82,7 @@ const ABOUT: Record<SimpleAction, About> = {
     verb: "Terminate",
     danger: true,
     means:
-      "The orchestration ends immediately, unless it has finished, and its queued activities are dropped. Running activities are not interrupted, but their results are ignored.",
+      "The orchestration ends immediately, unless it has finished, and its queued activities are dropped. Running activities are not interrupted, but their results are ignored. To let its code clean up, cancel it instead.",
     fields: ["reason", "recursive"],
     path: "terminate",
     body: (form) => ({ ...withReason(form), recursive: form.recursive }),
@@ -108,6 +109,22 @@ const ABOUT: Record<SimpleAction, About> = {
   },
 };
 
+/** Returns the description of an action. Two of them have another effect on an instance whose cancellation is stuck. */
+function aboutOf(action: SimpleAction, { status, cancellation }: Orchestration): About {
+  const about = ABOUT[action];
+  const state = cancellation?.state;
+  if (action === "retry" && state === "ignored") {
+    const means =
+      "The deployed code receives the event longhaul.cancel again. First deploy code that listens for this event.";
+    return { ...about, means };
+  }
+  if (action === "resume" && status !== "Suspended" && (state === "ignored" || state === "deferred")) {
+    const means = "The cancellation is withdrawn. The orchestration continues, and runs its remaining steps.";
+    return { ...about, title: "Withdraw the cancellation", dismiss: "Close", means, fields: [] };
+  }
+  return about;
+}
+
 export function ActionDialog({
   hub,
   instance,
@@ -119,7 +136,7 @@ export function ActionDialog({
   action: SimpleAction;
   onClose: () => void;
 }) {
-  const about = ABOUT[action];
+  const about = aboutOf(action, instance);
   const id = instance.instanceId;
   const client = useQueryClient();
   const [form, setForm] = useState<Form>(() => ({
@@ -159,6 +176,7 @@ export function ActionDialog({
     <FormDialog
       title={about.title}
       verb={about.verb}
+      {...(about.dismiss && { dismiss: about.dismiss })}
       {...(about.danger && { danger: true })}
       busy={act.isPending}
       error={act.error}

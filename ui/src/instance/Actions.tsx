@@ -1,6 +1,6 @@
 /** The actions for one orchestration. The server decides which ones are allowed, and gives a reason for the others. */
 import { useNavigate, useSearch } from "@tanstack/react-router";
-import { CircleStop, Ellipsis, type LucideIcon, Pause, Radio, RefreshCcw } from "lucide-react";
+import { Ban, CircleStop, Ellipsis, type LucideIcon, Pause, Radio, RefreshCcw } from "lucide-react";
 import { useState } from "react";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
 import type { ActionName, Orchestration } from "../api/types";
@@ -9,12 +9,14 @@ import { Button } from "../parts/Button";
 import { sentence } from "../logic/phrase";
 import { useObstacle } from "../parts/useObstacle";
 import { ActionDialog } from "./ActionDialog";
+import { CancelDialog } from "./CancelDialog";
 import { RewindDialog } from "./RewindDialog";
 
 const TITLES: Record<ActionName, string> = {
   raiseEvent: "Raise event",
   suspend: "Suspend",
   resume: "Resume",
+  cancel: "Cancel",
   terminate: "Terminate",
   rewind: "Rewind",
   restart: "Restart",
@@ -25,13 +27,14 @@ const TITLES: Record<ActionName, string> = {
 const ICONS: Partial<Record<ActionName, LucideIcon>> = {
   raiseEvent: Radio,
   suspend: Pause,
+  cancel: Ban,
   terminate: CircleStop,
   restart: RefreshCcw,
 };
 
 /** Actions with a button of their own, by state of the orchestration. All others are in the menu "More", or in the verdict. */
-const WHILE_LIVE: ActionName[] = ["raiseEvent", "suspend", "terminate"];
-const WHILE_SUSPENDED: ActionName[] = ["raiseEvent", "terminate"];
+const WHILE_LIVE: ActionName[] = ["raiseEvent", "suspend", "cancel", "terminate"];
+const WHILE_SUSPENDED: ActionName[] = ["raiseEvent", "cancel", "terminate"];
 const AFTER_END: ActionName[] = ["restart"];
 
 export function Actions({ hub, instance }: { hub: string; instance: Orchestration }) {
@@ -104,7 +107,10 @@ export function Actions({ hub, instance }: { hub: string; instance: Orchestratio
         </Popover>
       </MenuTrigger>
       {asked === "rewind" && <RewindDialog hub={hub} instance={instance} onClose={close} />}
-      {asked && asked !== "rewind" && <ActionDialog hub={hub} instance={instance} action={asked} onClose={close} />}
+      {asked === "cancel" && <CancelDialog hub={hub} instance={instance} onClose={close} />}
+      {asked && asked !== "rewind" && asked !== "cancel" && (
+        <ActionDialog hub={hub} instance={instance} action={asked} onClose={close} />
+      )}
       {isComparing && <CompareDialog hub={hub} instance={instance} onClose={() => setComparing(false)} />}
     </div>
   );

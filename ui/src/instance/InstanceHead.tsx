@@ -45,6 +45,7 @@ export function InstanceHead({ hub, instance }: { hub: string; instance: Orchest
           <Sign tone={toneOf(status)} />
           {status}
           {status === "Pending" && instance.attention?.reason === "suspended" && ", suspended"}
+          {instance.cancellation && ", canceled"}
         </span>
         <span>
           <Tags tags={tags} />

@@ -1,4 +1,4 @@
-/** Says that an instance has continued as new, and which caller has last terminated, suspended, resumed or rewound it. */
+/** Says that an instance has continued as new or was canceled, and which caller has last terminated, suspended, resumed or rewound it. */
 import { Repeat, UserRound } from "lucide-react";
 import type { Intervention, Orchestration } from "../api/types";
 import { Part } from "../parts/Prose";
@@ -6,8 +6,8 @@ import { Time } from "../parts/Time";
 import { RemovedStepsLink } from "./RemovedSteps";
 
 export function Past({ instance }: { instance: Orchestration }) {
-  const { continuedAt, intervention, recordedRewinds } = instance;
-  if (!continuedAt && !intervention && !recordedRewinds) return null;
+  const { continuedAt, cancellation, intervention, recordedRewinds } = instance;
+  if (!continuedAt && !cancellation && !intervention && !recordedRewinds) return null;
   return (
     <ul className="past soft wrap" aria-label="Past changes">
       {continuedAt && (
@@ -18,15 +18,21 @@ export function Past({ instance }: { instance: Orchestration }) {
           </p>
         </li>
       )}
-      {intervention && <Change {...intervention} />}
+      {cancellation && <Change action="canceled" {...cancellation} isQuotedBelow={instance.status !== "Failed"} />}
+      {intervention && <Change {...intervention} isQuotedBelow={intervention.action === "terminated"} />}
       <RemovedStepsLink instance={instance} />
     </ul>
   );
 }
 
-function Change({ action, at, by, reason }: Intervention) {
-  // The verdict quotes the reason of a termination.
-  const quoted = action === "terminated" ? undefined : reason;
+interface ChangeProps extends Omit<Intervention, "action"> {
+  action: string;
+  /** Whether the verdict quotes the reason. */
+  isQuotedBelow: boolean;
+}
+
+function Change({ action, at, by, reason, isQuotedBelow }: ChangeProps) {
+  const quoted = isQuotedBelow ? undefined : reason;
   return (
     <li>
       <UserRound />

@@ -31,7 +31,8 @@ export function RewindDialog({
   const [dropEvents, setDropEvents] = useState(false);
   const [reason, setReason] = useState("");
   const hasFailed = instance.status === "Failed";
-  const needsStep = !hasFailed && instance.status !== "Terminated";
+  // The cleanup of a canceled instance has undone steps, so it cannot continue where it ended.
+  const needsStep = instance.cancellation !== undefined || (!hasFailed && instance.status !== "Terminated");
 
   const plain = useQuery({ ...rewindPlan(hub, id), enabled: hasFailed });
   const choices = plain.data?.choices?.filter((choice) => choice.instanceId === id) ?? [];

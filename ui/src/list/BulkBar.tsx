@@ -86,6 +86,9 @@ function likelyActions(q: string, rows: OrchestrationRow[]): BatchAction[] {
   if (all((row) => row.status === "Failed")) return ["rewind"];
   if (all((row) => row.status === "Suspended" || row.attention?.reason === "suspended")) return ["resume"];
   if (all((row) => ["retrying", "parked", "held"].includes(row.attention?.reason ?? ""))) return ["retry", "terminate"];
+  if (all((row) => row.cancellation?.state === "ignored")) return ["retry", "terminate"];
+  // They may be compensating, which a termination would interrupt without a warning.
+  if (all((row) => row.cancellation?.state === "deferred")) return ["cancel"];
   if (hasLastError(q) && rows.length > 0) return ["retry"];
   // With another filter, the next page may have orchestrations that are fine.
   return hasAttention(q) && rows.length > 0 ? ["terminate"] : [];

@@ -6,6 +6,7 @@ import { useNavigate } from "@tanstack/react-router";
 import { useState } from "react";
 import { change, path } from "../api/client";
 import type { Batch, BatchAction, BatchPlan, BatchRequest } from "../api/types";
+import { ForceCancel } from "../instance/CancelDialog";
 import { command, inZone } from "../logic/cli";
 import { count, plural } from "../logic/numbers";
 import { fieldsOf, flagsOf, restarts, type RewindOptions } from "../logic/rewinds";
@@ -59,7 +60,7 @@ export function BulkDialog({
   };
   const url = `${path("hubs", hub)}/batches`;
   const plan = useQuery({
-    queryKey: [hub, "batch-plan", action, which, replaces, fieldsOf(rewind)],
+    queryKey: [hub, "batch-plan", action, which, replaces, action === "cancel" && force, fieldsOf(rewind)],
     queryFn: () => change<BatchPlan>("POST", url, { ...request, dryRun: true }),
     enabled: !isTyping,
     staleTime: Infinity,
@@ -93,7 +94,8 @@ export function BulkDialog({
   return (
     <FormDialog
       title={`${about.title} ${byFilter ? "all matches" : plural(which.instanceIds.length, "orchestration")}`}
-      verb={about.title}
+      verb={about.verb ?? about.title}
+      {...(about.dismiss && { dismiss: about.dismiss })}
       {...((about.danger || replaces) && { danger: true })}
       busy={begin.isPending}
       error={begin.error}
@@ -128,6 +130,7 @@ export function BulkDialog({
       )}
       {plan.error ? <ErrorNote error={plan.error} /> : plan.data ? <Plan plan={plan.data} /> : <Loading />}
       {action === "retry" && <ForceRetry sample={plan.data?.sample ?? []} value={force} onChange={setForce} />}
+      {action === "cancel" && <ForceCancel value={force} onChange={setForce} />}
       {action !== "restart" && action !== "purge" && (
         <TextField
           label="Reason"

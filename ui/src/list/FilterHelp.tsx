@@ -4,8 +4,10 @@ import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "reac
 const EXAMPLES: [term: string, finds: string][] = [
   ["attention:any", "All that need attention"],
   ["attention:no-worker,retrying", "Also: suspended, held, parked, refused, hanging, ignored-event, deadlocked"],
+  ["attention:cancel-ignored", "Stuck cancellations. Also: cancel-deferred, cancel-overdue"],
   ["attention:retrying=Charge", "A reason, for one name"],
   ["status:running,pending", "Any of these statuses"],
+  ["canceled:true", "Canceled instances, whatever their status"],
   ["-error:declined", "A minus negates any term"],
   ["error:timeout", "Text in the error"],
   ["last-error:503", "Text in the last error of a step that is being retried, or * for any"],

@@ -5,6 +5,9 @@ import { labelOf } from "../logic/periods";
 
 interface About {
   title: string;
+  /** Labels of the dialog's buttons, if the title and “Cancel” would be ambiguous. */
+  verb?: string;
+  dismiss?: string;
   means: string;
   danger?: boolean;
   /** Label of the option to include sub-orchestrations. */
@@ -31,6 +34,14 @@ export const BULK_ACTIONS: Record<BatchAction, About> = {
     means: "Work that has already started finishes. After that, they do not continue until you resume them.",
   },
   resume: { title: "Resume", means: "Suspended orchestrations continue where they stopped." },
+  cancel: {
+    title: "Cancel",
+    verb: "Cancel orchestrations",
+    dismiss: "Close",
+    means:
+      "Their open calls fail once they have stopped running, and then their code can clean up. Sub-orchestrations are canceled with their parents.",
+    danger: true,
+  },
   terminate: {
     title: "Terminate",
     means: "They end immediately. Running activities are not interrupted, but their results are ignored.",

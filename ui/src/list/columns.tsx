@@ -2,6 +2,7 @@
 import { Link } from "@tanstack/react-router";
 import { Button as AriaButton, Menu, MenuItem, MenuTrigger, Popover } from "react-aria-components";
 import type { OrchestrationRow, Order } from "../api/types";
+import { PROGRESS } from "../logic/cancellation";
 import { readable } from "../logic/json";
 import { prefer, usePreference } from "../logic/preferences";
 import type { Column } from "../parts/DataTable";
@@ -117,7 +118,7 @@ export function troubleOf({ attention, lastError }: OrchestrationRow): string | 
   return attention.name === lastError.step ? `${attention.text}: ${lastError.cause}` : attention.text;
 }
 
-/** The trouble of an open instance or the cause of a failure, else the custom status. */
+/** The trouble of an open instance or the cause of a failure, else the progress of a cancellation or the custom status. */
 export function Latest({ row }: { row: OrchestrationRow }) {
   const { failure, cause = failure, customStatus = "" } = row;
   const trouble = troubleOf(row);
@@ -133,6 +134,8 @@ export function Latest({ row }: { row: OrchestrationRow }) {
         {cause}
       </span>
     );
+  const progress = row.cancellation && PROGRESS[row.cancellation.state];
+  if (progress) return <span className="soft">{progress}</span>;
   return customStatus && <span className="soft">{readable(customStatus)}</span>;
 }
 

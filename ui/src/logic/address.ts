@@ -62,7 +62,17 @@ export interface InstanceSearch {
   call?: number;
 }
 
-const ACTIONS: ActionName[] = ["raiseEvent", "suspend", "resume", "terminate", "rewind", "restart", "purge", "retry"];
+const ACTIONS: ActionName[] = [
+  "raiseEvent",
+  "suspend",
+  "resume",
+  "cancel",
+  "terminate",
+  "rewind",
+  "restart",
+  "purge",
+  "retry",
+];
 
 export function instanceSearch(raw: Record<string, unknown>): InstanceSearch {
   const call = Number(raw.call);

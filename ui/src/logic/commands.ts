@@ -22,7 +22,7 @@ const SWITCHES = [
   "--force",
 ];
 const SHOWN_ON_INSTANCE = ["why", "get"];
-const ACTIONS = ["raise-event", "suspend", "resume", "terminate", "rewind", "restart", "purge"];
+const ACTIONS = ["raise-event", "suspend", "resume", "cancel", "terminate", "rewind", "restart", "purge"];
 
 /** Returns the page of a command; undefined if there is none. `hub` is the task hub of a command that names none. */
 export function placeOf(line: string, hub = "default"): Place | undefined {
@@ -62,8 +62,9 @@ export function placeOf(line: string, hub = "default"): Place | undefined {
       return { to: id && verb !== "set" ? at("queues", id) : at("queues") };
     case "schedule":
       return { to: id && verb !== "create" ? at("schedules", id) : at("schedules") };
-    case "backlog":
     case "worker":
+      return { to: id ? at("workers", id) : at("workers") };
+    case "backlog":
       return { to: at("workers") };
     case "hub":
       return { to: "/hubs" };

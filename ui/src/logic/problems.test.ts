@@ -21,6 +21,7 @@ test("a finding is left out if a group says the same, or it is of the cluster or
         { reason: "retrying", name: "Crm", q: "a" },
         { reason: "no-worker", name: "Pack", q: "b" },
         { reason: "held", name: "Order", q: "c" },
+        { reason: "cancel-ignored", name: "Trip", q: "d" },
       ],
     },
     health: {
@@ -30,15 +31,16 @@ test("a finding is left out if a group says the same, or it is of the cluster or
         finding("work-not-accepted", "Pack", "shop"),
         finding("work-not-accepted", "Ship", "shop"),
         finding("work-held", "Order", "shop"),
+        finding("cancellations-stuck", "Trip", "shop"),
         finding("work-parked", "Pay", "other"),
         finding("node-down", "n2"),
       ],
     },
   } as unknown as Evidence;
   const problems = problemsOf(overview, "shop");
-  expect(problems.map(({ key }) => key)).toEqual(["cause:1", "a", "b", "c", "work-not-accepted 0"]);
+  expect(problems.map(({ key }) => key)).toEqual(["cause:1", "a", "b", "c", "d", "work-not-accepted 0"]);
   expect(problems[1]).toMatchObject({ error: "503" });
-  expect(problems[4]).toMatchObject({ finding: { whatParts: [{ text: "Ship" }] } });
+  expect(problems[5]).toMatchObject({ finding: { whatParts: [{ text: "Ship" }] } });
 });
 
 test("causes of any age are listed once, those of the last day first, with filters for all their instances", () => {

@@ -16,6 +16,7 @@ const REPEATED: Record<string, AttentionReason[]> = {
   "activity-failing": ["retrying"],
   "instances-hanging": ["hanging"],
   "events-ignored": ["ignored-event"],
+  "cancellations-stuck": ["cancel-ignored", "cancel-deferred", "cancel-overdue"],
   "work-held": ["held"],
   "work-parked": ["parked"],
   "work-delayed": ["refused", "parked"],

@@ -13,3 +13,10 @@ test("a patch has only the changed settings", () => {
   expect(patch).toEqual({ activities: ["A", "C*"], rate: null, maxDeliveries: 5, burst: "1.5" });
   expect(optionsOf(patch)).toEqual({ activities: "A,C*", rate: "none", "max-deliveries": "5", burst: "1.5" });
 });
+
+test("a switch is turned on and off", () => {
+  const [off, on] = [textsOf({}), textsOf({ uncancelable: true })];
+  expect(textsOf({ uncancelable: false })).toEqual(off);
+  expect([patchOf(off, on), patchOf(on, off)]).toEqual([{ uncancelable: true }, { uncancelable: false }]);
+  expect(optionsOf(patchOf(on, off))).toEqual({ uncancelable: "false" });
+});

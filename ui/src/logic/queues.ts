@@ -29,9 +29,9 @@ export function holdText(heldBy: string): string {
 export type Setting = Exclude<keyof QueueSettings, "tenants">;
 export type Texts = Record<Setting, string>;
 /** A request that changes settings; `null` removes one. */
-export type Patch = Partial<Record<Setting, string | number | string[] | null>>;
+export type Patch = Partial<Record<Setting, string | number | boolean | string[] | null>>;
 
-const KINDS: Record<Setting, "names" | "number" | "text"> = {
+const KINDS: Record<Setting, "names" | "number" | "switch" | "text"> = {
   activities: "names",
   orchestrations: "names",
   entities: "names",
@@ -45,12 +45,21 @@ const KINDS: Record<Setting, "names" | "number" | "text"> = {
   tenantRate: "text",
   priority: "number",
   timeout: "text",
+  heartbeatTimeout: "text",
   maxDeliveries: "number",
+  uncancelable: "switch",
 };
 const SETTINGS = Object.keys(KINDS) as Setting[];
 
+/** The text of a switch that is on. That of one that is off is empty. */
+export const ON = "yes";
+
+export const isSwitch = (name: Setting) => KINDS[name] === "switch";
+
 export function textsOf(settings: QueueSettings): Texts {
-  return Object.fromEntries(SETTINGS.map((name) => [name, [settings[name] ?? []].flat().join(", ")])) as Texts;
+  const textOf = (name: Setting) =>
+    isSwitch(name) ? (settings[name] ? ON : "") : [settings[name] ?? []].flat().join(", ");
+  return Object.fromEntries(SETTINGS.map((name) => [name, textOf(name)])) as Texts;
 }
 
 /** Returns only the settings that differ, so that the request keeps the changes of others to the rest. */
@@ -60,6 +69,7 @@ export function patchOf(before: Texts, after: Texts): Patch {
 }
 
 function valueOf(name: Setting, text: string): Patch[Setting] {
+  if (isSwitch(name)) return text === ON;
   if (text === "" || text === "none") return null;
   if (KINDS[name] === "names") return text.split(/\s*,\s*/).filter(Boolean);
   // Any other text is sent as it is, so that the server refuses it with the right form.

@@ -1,11 +1,21 @@
-/** Short headings for the reasons why an instance waits. Pure functions. */
-import type { MismatchKind, Reason } from "../api/types";
+/** Chooses the reason that explains why an instance waits, and gives it a short heading. Pure functions. */
+import type { ChainLink, MismatchKind, Reason } from "../api/types";
 
 const MISMATCHES: Record<MismatchKind, string> = {
   nondeterminism: "the code does not match its history",
   "failed-replay": "the code fails while replaying its history",
   "not-registered": "it is not registered",
 };
+
+/**
+ * Returns the reason to act on: that of the last link of the chain, or else the instance's `first`. A cancellation is
+ * always first, so whether it is the cause depends on which reason needs attention.
+ */
+export function causeOf(first: Reason, others: Reason[], last: ChainLink | undefined): Reason {
+  if (first.kind !== "canceled") return last?.reason ?? first;
+  const stuck = [last?.reason, others[0], first].find((reason) => reason?.severity === "attention");
+  return stuck ?? last?.reason ?? first;
+}
 
 /** Returns the heading of a reason as the words before and after the name that it refers to. */
 export function headingOf({
@@ -15,6 +25,7 @@ export function headingOf({
   until,
   work,
   mismatch,
+  severity,
 }: Reason): [before: string, name?: string, after?: string] {
   const named = (before: string, after = "", without = before.trim()): ReturnType<typeof headingOf> =>
     name === undefined ? [without] : [before, name, after];
@@ -63,6 +74,10 @@ export function headingOf({
       return ["Waiting for a lock"];
     case "suspended":
       return ["Suspended"];
+    case "canceled":
+      return severity === "attention"
+        ? named("The cancellation of ", " needs attention", "The cancellation needs attention")
+        : named("Canceling ");
     case "no-leader":
       return ["Its partition has no leader"];
     case "ended":

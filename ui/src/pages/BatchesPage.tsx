@@ -26,7 +26,7 @@ export function BatchesPage() {
                 <Link to="/hubs/$hub/orchestrations" params={{ hub }}>
                   orchestrations
                 </Link>
-                , then rewind, restart, retry, suspend, resume, terminate or purge them together.
+                , then rewind, restart, retry, suspend, resume, cancel, terminate or purge them together.
               </p>
             </div>
           ) : (

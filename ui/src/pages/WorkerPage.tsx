@@ -1,9 +1,9 @@
-/** The page of one worker: what it accepts, what it runs, and its failures. Attempts link to it also after it has disconnected. */
+/** The page of one worker: what it accepts, what it runs or hangs in, and its failures. Attempts link to it also after it has disconnected. */
 import { useQuery } from "@tanstack/react-query";
 import { getRouteApi, Link } from "@tanstack/react-router";
 import { useMemo } from "react";
 import { worker } from "../api/queries";
-import type { FailingName, RunningWork, Worker } from "../api/types";
+import type { FailingName, OccupiedSlot, RunningWork, Worker } from "../api/types";
 import { Fact } from "../instance/InstanceFacts";
 import { plural } from "../logic/numbers";
 import { Crumbs } from "../parts/Crumbs";
@@ -12,6 +12,7 @@ import { Loaded } from "../parts/ErrorNote";
 import { InstanceLink } from "../parts/Links";
 import { Lasted, Time } from "../parts/Time";
 import { Verdict } from "../verdict/Verdict";
+import { Release } from "../workers/Release";
 import { filterText, Slots } from "../workers/Slots";
 
 const route = getRouteApi("/hubs/$hub/workers/$id");
@@ -36,18 +37,19 @@ export function WorkerPage() {
       </header>
       <div className="sheet stack">
         <Loaded query={useQuery(worker(hub, id))}>
-          {({ streams, running, failures }) => (
+          {({ streams, running, failures, occupied }) => (
             <>
               {failures && <Failures hub={hub} failures={failures} />}
               {streams.length === 0 && <p className="note">No worker with this ID or address is connected now.</p>}
               {streams.map((stream, place) => (
-                <Stream key={place} stream={stream} />
+                <Stream key={place} hub={hub} stream={stream} />
               ))}
+              {occupied && <Occupied hub={hub} slots={occupied} />}
               {streams.length > 0 && <h2>Running now</h2>}
               {running === undefined ? (
                 <p className="soft">Work items are unavailable: a partition has not responded.</p>
               ) : running.length === 0 ? (
-                streams.length > 0 && <p className="soft">This worker is idle.</p>
+                streams.length > 0 && <p className="soft">{occupied ? "Nothing else." : "This worker is idle."}</p>
               ) : (
                 <DataTable
                   label="Running now"
@@ -92,7 +94,27 @@ function Failures({
   );
 }
 
-function Stream({ stream }: { stream: Worker }) {
+function Occupied({ hub, slots }: { hub: string; slots: OccupiedSlot[] }) {
+  const columns = useMemo(() => slotColumns<OccupiedSlot & { place: number }>(hub), [hub]);
+  return (
+    <>
+      <h2>Oldest occupied slots</h2>
+      <p className="soft">
+        The server no longer waits for these activities, but they have not returned. Restart the worker to free their
+        slots. An activity that sends heartbeats finds out when to stop.
+      </p>
+      <DataTable
+        label="Occupied slots"
+        narrow={["instance", "since"]}
+        columns={columns}
+        rows={slots.map((slot, place) => ({ ...slot, place }))}
+        rowKey={(slot) => String(slot.place)}
+      />
+    </>
+  );
+}
+
+function Stream({ hub, stream }: { hub: string; stream: Worker }) {
   return (
     <>
       <div className="worker-slots">
@@ -100,7 +122,7 @@ function Stream({ stream }: { stream: Worker }) {
           <section key={kind} className="card" aria-label={title}>
             <header>
               <h2 className="grow">{title}</h2>
-              <Slots {...stream.slots[kind]} />
+              <Slots worker={stream} kind={kind} />
             </header>
             {stream.slots[kind].total > 0 && (
               <p className="soft wrap">
@@ -120,15 +142,21 @@ function Stream({ stream }: { stream: Worker }) {
           <Time at={stream.connectedAt} />, from <span className="mono wrap">{stream.address}</span> to node{" "}
           {stream.nodeName ?? stream.node}
           {stream.subject !== undefined && <span className="wrap">, as {stream.subject}</span>}
-          {stream.draining && <span className="suspended">; it is shutting down</span>}
+          {stream.draining && !stream.released && <span className="suspended">; it is shutting down</span>}
         </Fact>
       </dl>
+      {stream.released ? (
+        <p className="note warning">
+          This worker was released. It gets no new work until all its activities have returned, or it is restarted.
+        </p>
+      ) : (
+        <Release hub={hub} worker={stream} />
+      )}
     </>
   );
 }
 
-const runningColumns = (hub: string): Column<RunningWork & { place: number }>[] => [
-  { id: "name", title: "Name", value: (item) => item.name, cell: (item) => <strong>{item.name}</strong> },
+const slotColumns = <Item extends OccupiedSlot>(hub: string): Column<Item>[] => [
   { id: "instance", title: "Instance", wide: true, cell: (item) => <InstanceLink hub={hub} id={item.instanceId} /> },
   {
     id: "since",
@@ -137,4 +165,9 @@ const runningColumns = (hub: string): Column<RunningWork & { place: number }>[] 
     value: (item) => item.since,
     cell: (item) => <Lasted from={item.since} />,
   },
+];
+
+const runningColumns = (hub: string): Column<RunningWork & { place: number }>[] => [
+  { id: "name", title: "Name", value: (item) => item.name, cell: (item) => <strong>{item.name}</strong> },
+  ...slotColumns<RunningWork & { place: number }>(hub),
 ];

@@ -232,6 +232,6 @@ function slots(kind: WorkKind, title: string): Column<Worker> {
     id: kind,
     title,
     value: (worker) => worker.slots[kind].used,
-    cell: (worker) => <Slots {...worker.slots[kind]} />,
+    cell: (worker) => <Slots worker={worker} kind={kind} />,
   };
 }

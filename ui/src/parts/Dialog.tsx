@@ -40,6 +40,8 @@ export function Dialog({ title, onClose, wide, sticky = false, children }: Dialo
 interface FormDialogProps extends DialogProps {
   /** Label of the submit button: the verb of the action. */
   verb: string;
+  /** Label of the button that closes the dialog, for actions that “Cancel” could be mistaken for. */
+  dismiss?: string;
   danger?: boolean;
   busy: boolean;
   error: Error | null;
@@ -53,6 +55,7 @@ interface FormDialogProps extends DialogProps {
 
 export function FormDialog({
   verb,
+  dismiss = "Cancel",
   danger,
   busy,
   error,
@@ -79,7 +82,7 @@ export function FormDialog({
         {command && <CommandLine line={command} />}
         <div className="foot">
           <Button onClick={dialog.onClose} reason={busy ? "The request can no longer be canceled." : undefined}>
-            Cancel
+            {dismiss}
           </Button>
           <Button type="submit" tone={danger ? "danger" : "primary"} reason={obstacle}>
             {verb}

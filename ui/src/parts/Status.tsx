@@ -27,11 +27,12 @@ export function Status({ status }: { status: StatusName }) {
 }
 
 /** The status of an instance. One that is suspended before its first step stays `Pending`, as the SDKs expect. */
-export function RowStatus({ row: { status, attention } }: { row: Pick<OrchestrationRow, "status" | "attention"> }) {
+export function RowStatus({ row: { status, attention, cancellation } }: { row: OrchestrationRow }) {
   return (
     <span>
       <Status status={status} />
       {status === "Pending" && attention?.reason === "suspended" && <span className="suspended">, suspended</span>}
+      {cancellation && <span className="soft">, canceled</span>}
     </span>
   );
 }

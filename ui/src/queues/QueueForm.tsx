@@ -3,8 +3,8 @@ import { useState } from "react";
 import { ApiError, change, path, withQuery } from "../api/client";
 import type { Queue, QueuesChanged } from "../api/types";
 import { command } from "../logic/cli";
-import { optionsOf, patchOf, type Setting, textsOf } from "../logic/queues";
-import { TextField } from "../parts/Field";
+import { isSwitch, ON, optionsOf, patchOf, type Setting, textsOf } from "../logic/queues";
+import { Check, TextField } from "../parts/Field";
 import { ChangeDialog } from "./ChangeDialog";
 
 export const FIELDS: [setting: Setting, label: string, hint: string][] = [
@@ -17,11 +17,13 @@ export const FIELDS: [setting: Setting, label: string, hint: string][] = [
   ["rate", "Rate", "Turns, activities and entity operations, such as 100/s, 30/m or 500/h."],
   ["burst", "Burst", "Maximum work items dispatched together."],
   ["timeout", "Timeout", "An activity fails after this time, such as 2m."],
+  ["heartbeatTimeout", "Heartbeat timeout", "An activity fails after this time without a heartbeat."],
   ["maxDeliveries", "Deliveries", "An activity fails after being lost this many times in a row."],
   ["tenant", "Tenants by", "tag:NAME, id-prefix:SEPARATOR or instance."],
   ["tenantConcurrency", "Tenant concurrency", "Maximum concurrency per tenant."],
   ["tenantInstances", "Tenant instances", "Maximum instances in progress per tenant."],
   ["tenantRate", "Tenant rate", "Maximum rate per tenant."],
+  ["uncancelable", "Uncancelable", "its activities run and keep their results even if their instance is canceled"],
 ];
 
 interface Props {
@@ -72,7 +74,7 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
             )}
             <p className="soft">Limits apply across all workers. Leave a field empty to use its default.</p>
             <div className="pair queue-fields">
-              {FIELDS.map(([setting, label, hint]) => (
+              {FIELDS.filter(([setting]) => !isSwitch(setting)).map(([setting, label, hint]) => (
                 <TextField
                   key={setting}
                   label={label}
@@ -83,6 +85,14 @@ export function QueueForm({ hub, queue, taken = [], onClose }: Props) {
                 />
               ))}
             </div>
+            {FIELDS.filter(([setting]) => isSwitch(setting)).map(([setting, label, hint]) => (
+              <Check
+                key={setting}
+                label={`${label}: ${hint}`}
+                value={texts[setting] === ON}
+                onChange={(isOn) => setTexts({ ...texts, [setting]: isOn ? ON : "" })}
+              />
+            ))}
           </>
         );
       }}

@@ -20,6 +20,7 @@ import { Sign } from "../parts/Status";
 import { Clock, Time } from "../parts/Time";
 import { useEnd } from "../parts/useNow";
 import { RewindFromHere } from "./RewindFromHere";
+import { Running } from "./Running";
 import { stateOf, StateSign } from "./StepSign";
 import type { Run } from "./useRun";
 
@@ -62,6 +63,8 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
   const failure = answered.data?.failure && causes(answered.data.failure).toReversed();
   const error = asked.error ?? answered.error;
   const hasPayloads = ["activity", "sub-orchestration", "entity"].includes(step.kind);
+  const live = run.liveOf(instanceId, step);
+  const isRunning = live?.state === "at-worker";
   const move = (label: string, to: Selection | undefined, Icon: typeof X) => (
     <Button className="bare" aria-label={label} reason={to ? undefined : "There is none."} onClick={() => select(to)}>
       <Icon />
@@ -88,7 +91,7 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
   return (
     <section className={isBeside ? "drawer beside" : "drawer"} aria-label="Selected step" ref={frame}>
       <header>
-        <StateSign state={stateOf(step, run.isCause(instanceId, step), run.liveOf(instanceId, step))} />
+        <StateSign state={stateOf(step, run.isCause(instanceId, step), live)} />
         <h2 className={isBeside ? "clip grow" : "clip"}>
           {titleOf(step)} {step.number !== undefined && `#${step.number}`}
         </h2>
@@ -105,7 +108,15 @@ export function StepDrawer({ run, step, selection: { instanceId, event }, neighb
         {isBeside && <p className="faint wrap">{owner}</p>}
         {isBeside && rewind}
         {error && <ErrorNote error={error} />}
-        {failure ? (
+        {isRunning && !chosen ? (
+          <Running
+            key={`${instanceId} ${live.taskId}`}
+            hub={hub}
+            id={instanceId}
+            item={live}
+            isStopping={run.instance.cancellation?.state === "stopping"}
+          />
+        ) : failure ? (
           <section className="part">
             <header>
               <h3>Error</h3>

@@ -7,7 +7,7 @@ import type { Orchestration } from "../api/types";
 
 /** Returns a text that changes with the instance, whether a live event or a poll has brought the change. */
 export function useRevision(hub: string, instance: Orchestration): string {
-  const { instanceId, executionId, status, updatedAt, historyEvents } = instance;
+  const { instanceId, executionId, status, updatedAt, historyEvents, cancellation } = instance;
   const client = useQueryClient();
   // Thousands of steps can take longer to arrive than the next change, so a running request is completed first.
   const readAgain = async (queryKey: readonly unknown[]) => {
@@ -18,7 +18,7 @@ export function useRevision(hub: string, instance: Orchestration): string {
   // Each connection begins with an event, so an event does not prove a change.
   useLive({ hub, instance: instanceId }, () => void readAgain(orchestration(hub, instanceId).queryKey));
 
-  const revision = `${executionId} ${status} ${updatedAt} ${historyEvents}`;
+  const revision = `${executionId} ${status} ${updatedAt} ${historyEvents} ${cancellation?.state}`;
   const shown = useRef(revision);
   useEffect(() => {
     if (shown.current === revision) return;

@@ -47,6 +47,7 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
   const selected = isSelected(run.selection, instanceId, step);
   const live = run.liveOf(instanceId, step);
   const isHeld = live?.state === "held";
+  const preview = live?.heartbeat?.progress ?? (step.input && readable(step.input));
   const Title = below || step.state === "failed" ? "b" : "span";
   return (
     <>
@@ -68,7 +69,7 @@ function StepRow({ run, row: { step, instanceId, depth, isSlowest }, ...placing 
           {step.displayName !== undefined && <span className="faint small clip">{step.name}</span>}
           {step.kind === "entity" && <span className="faint small clip">{step.attempts[0]?.instanceId}</span>}
           {step.number !== undefined && <span className="faint small">#{step.number}</span>}
-          {step.input !== undefined && <code className="clip">{readable(step.input)}</code>}
+          {preview && <code className="clip">{preview}</code>}
         </button>
       </Name>
       <div className="track">

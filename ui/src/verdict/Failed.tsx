@@ -68,7 +68,9 @@ export function Failed({ hub, instance, why, steps }: Props) {
         <>
           {error !== undefined && <ErrorText error={error} />}
           {why?.otherFailedSteps && <OtherFailures hub={hub} id={id} steps={why.otherFailedSteps} />}
-          {leftWork && <p className="soft">{leftWork.text} To stop this work, terminate the orchestration.</p>}
+          {leftWork && (
+            <p className="soft">{leftWork.text} To stop this work, cancel or terminate the orchestration.</p>
+          )}
         </>
       }
       effect={
@@ -80,12 +82,15 @@ export function Failed({ hub, instance, why, steps }: Props) {
               <code>longhaul replay</code> checks new code beforehand.
             </>
           ) : (
-            ofParent === undefined && "Fix the error, then rewind."
+            ofParent === undefined &&
+            (instance.cancellation
+              ? "It was canceled, so a rewind must start from a step that you choose."
+              : "Fix the error, then rewind.")
           )}
           {ofParent === undefined ? (
             <>
               <br />
-              {plan && effectOf(plan, id)}
+              {plan && !instance.cancellation && effectOf(plan, id)}
             </>
           ) : (
             <Advice text={ofParent} parts={plan?.adviceParts} hub={hub} />

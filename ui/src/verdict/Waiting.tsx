@@ -5,11 +5,12 @@ import type { ReactNode } from "react";
 import type { ChainLink, PhrasePart, Reason, Why } from "../api/types";
 import { count, plural } from "../logic/numbers";
 import { partsOf } from "../logic/phrase";
-import { headingOf } from "../logic/verdict";
+import { causeOf, headingOf } from "../logic/verdict";
 import { Advice } from "../parts/Advice";
 import { ChangeButton } from "../parts/Button";
 import { InstanceLink, WorkerLink } from "../parts/Links";
 import { Part, Phrase, type Said } from "../parts/Prose";
+import { CanceledActions } from "./Canceled";
 import { HeldActions, HeldAdvice, HeldEvidence } from "./Held";
 import { RetryNow } from "./RetryNow";
 import { Verdict } from "./Verdict";
@@ -18,9 +19,13 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
   const [first, ...others] = why.reasons;
   if (!first || why.reasons.every(isUneventful)) return null;
   const last = why.chain?.at(-1);
-  const [cause, causeId] = last?.reason ? [last.reason, last.instanceId] : [first, id];
+  const cause = causeOf(first, others, last);
+  const isOwn = last === undefined || cause !== last.reason;
+  // The chain does not advise on a cancellation that is itself the cause.
+  const link = isOwn && first.kind === "canceled" ? undefined : last;
+  const advised = isOwn && cause.advice ? cause : first;
   // The server cannot tell a sleep from a wait with a deadline. It then adds the second possibility to the timer's text.
-  const mayBeDeadline = cause.kind === "timer" && (last?.reason ? last.text : why.summary) !== cause.text;
+  const mayBeDeadline = cause.kind === "timer" && (isOwn ? why.summary : last.text) !== cause.text;
   const [before, name, after] = mayBeDeadline ? ["Waiting for an event or a timer"] : headingOf(cause);
   const rest = others.filter((reason) => reason.advice || !why.summary.includes(reason.text));
   const summary = (
@@ -31,7 +36,13 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
   return (
     <Verdict
       label={first.kind === "ended" ? "Why it ended" : "Why it is waiting"}
-      tone={why.severity === "attention" ? "warn" : first.kind === "ended" ? "terminated" : "waiting"}
+      tone={
+        [why.severity, cause.severity].includes("attention")
+          ? "warn"
+          : first.kind === "ended"
+            ? "terminated"
+            : "waiting"
+      }
       heading={
         <>
           {before}
@@ -43,16 +54,16 @@ export function Waiting({ hub, id, why }: { hub: string; id: string; why: Why })
       effect={
         cause.kind === "held" ? (
           <HeldAdvice hub={hub} reason={cause} />
-        ) : last?.advice ? (
+        ) : link?.advice ? (
           <span className="why-advice">
-            For <Part kind="name" text={last.instanceId} />:{" "}
-            <Advice text={last.advice} parts={last.adviceParts} hub={hub} />
+            For <Part kind="name" text={link.instanceId} />:{" "}
+            <Advice text={link.advice} parts={link.adviceParts} hub={hub} />
           </span>
         ) : (
-          first.advice && <Advice text={first.advice} parts={first.adviceParts} hub={hub} />
+          advised.advice && <Advice text={advised.advice} parts={advised.adviceParts} hub={hub} />
         )
       }
-      button={<Remedy hub={hub} id={causeId} reason={cause} />}
+      button={<Remedy hub={hub} id={isOwn ? id : last.instanceId} reason={cause} />}
       chain={why.chain && <Chain hub={hub} links={why.chain} />}
       more={
         rest.length === 0
@@ -93,6 +104,7 @@ function FurtherError({ reason: { error, text, textParts } }: { reason: Reason }
 function Remedy({ hub, id, reason }: { hub: string; id: string; reason: Reason }) {
   const navigate = useNavigate();
   if (reason.kind === "held") return <HeldActions hub={hub} id={id} />;
+  if (reason.kind === "canceled" && reason.severity === "attention") return <CanceledActions hub={hub} id={id} />;
   if (reason.kind === "parked" || (reason.kind === "failing" && reason.until !== undefined))
     return <RetryNow hub={hub} id={id} />;
   if (reason.kind === "suspended") {

@@ -80,6 +80,7 @@ function permits(status: Status): Record<ActionName, ActionPermit> {
   return {
     suspend: ended ? over : status === "Suspended" ? no("It is suspended already.") : yes,
     resume: status === "Suspended" ? yes : no("It is not suspended."),
+    cancel: ended ? over : yes,
     terminate: ended ? over : yes,
     raiseEvent: ended ? over : yes,
     retry: ended ? over : yes,

@@ -12,7 +12,7 @@ afterAll(() => world?.close());
 const HUB = "/hubs/default";
 const CHANGES: [path: string, buttons: string[]][] = [
   [`${HUB}/orchestrations`, ["Start…"]],
-  [`${HUB}/orchestrations/order-48213`, ["Raise event…", "Suspend…", "Terminate…"]],
+  [`${HUB}/orchestrations/order-48213`, ["Raise event…", "Suspend…", "Cancel…", "Terminate…"]],
   [`${HUB}/orchestrations/charge-48199`, ["Rewind…", "Restart…"]],
   [`${HUB}/entities?name=counter`, ["Delete all of this name…"]],
   [`${HUB}/entities/%40customer%40nordlicht-bikes`, ["Signal…"]],
