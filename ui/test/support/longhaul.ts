@@ -9,6 +9,9 @@ import { script, serveDist, type Site } from "./dist";
 
 const REPOSITORY = fileURLToPath(new URL("../../../", import.meta.url));
 
+/** The line of the banner with the HTTP address. A binary that was built without the dashboard names only the API. */
+const ADDRESS = /(?:Dashboard|HTTP API)\s+(http\S+)/;
+
 export interface Longhaul extends Site {
   endpoint: string;
 }
@@ -31,12 +34,12 @@ export async function startLonghaul(
     rmSync(data, { recursive: true, force: true });
   };
   try {
-    const said = await until(server, (text) => /Dashboard\s+http/.test(text) && text.includes("Ctrl-C"));
-    const url = /Dashboard\s+(http\S+)/.exec(said)![1]!.replace(/\/$/, "");
+    const said = await until(server, (text) => ADDRESS.test(text) && text.includes("Ctrl-C"));
+    const url = ADDRESS.exec(said)![1]!.replace(/\/$/, "");
     const endpoint = /Endpoint=([^;]+)/.exec(said)![1]!;
     const page = await (await fetch(url)).text();
     if (page.includes(await script())) return { url, endpoint, close };
-    // The binary has another build of the dashboard: serve ui/dist, and forward the API requests to the server.
+    // The binary has no dashboard, or another build: serve ui/dist, and forward the API requests to the server.
     const site = await serveDist((asked, answered) => forward(url, asked, answered));
     return { url: site.url, endpoint, close: async () => void (await Promise.all([site.close(), close()])) };
   } catch (error) {
