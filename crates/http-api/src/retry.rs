@@ -59,24 +59,23 @@ pub(crate) async fn now(
     }
 }
 
-/// Retries the work that may be waiting for another attempt. If there is none, or if `task` names an activity, redelivers a running
-/// activity instead.
+/// Retries the work that may be waiting for another attempt, or redelivers the running activity that `task` names. Without `task`, a
+/// request that has come too late for its timer must not repeat the attempt that has begun meanwhile.
 ///
 /// # Errors
-/// `failed_precondition` if there is no such work, or if several activities could be meant.
+/// `failed_precondition` if there is no such work.
 pub(crate) async fn forced(
     api: &ApiState,
     key: &InstanceKey,
     task: Option<i32>,
 ) -> Result<Retried, ApiError> {
-    let task = match task {
-        Some(task) => task,
-        None => match now(api, key, Timers::AfterAnyFailure(None)).await {
+    let Some(task) = task else {
+        return match now(api, key, Timers::AfterAnyFailure(None)).await {
             Err(nothing) if nothing.code() == ErrorCode::FailedPrecondition => {
-                only_running_activity(api, key).await?.ok_or(nothing)?
+                Err(only_activities_run(api, key).await?.unwrap_or(nothing))
             }
-            retried => return retried,
-        },
+            retried => retried,
+        };
     };
     api.router().require(Feature::ReleasingWork)?;
     if !api.router().client(key).release_activity(key, task).await? {
@@ -96,9 +95,11 @@ pub(crate) async fn forced(
     })
 }
 
-/// Returns the task ID of an instance's running activity, if it has one. Fails if it has several, because repeating the healthy ones
-/// would do harm.
-async fn only_running_activity(api: &ApiState, key: &InstanceKey) -> Result<Option<i32>, ApiError> {
+/// Returns the error that lists the running activities of an instance, if it has any.
+async fn only_activities_run(
+    api: &ApiState,
+    key: &InstanceKey,
+) -> Result<Option<ApiError>, ApiError> {
     let inspection = api.router().client(key).inspect(key).await?;
     let awaited = inspection.iter().flat_map(|it| &it.awaited);
     let mut running = Vec::from_iter(awaited.filter_map(|it| match it {
@@ -112,8 +113,8 @@ async fn only_running_activity(api: &ApiState, key: &InstanceKey) -> Result<Opti
         }
         _ => None,
     }));
-    if running.len() <= 1 {
-        return Ok(running.first().map(|(_, task, _)| *task));
+    if running.is_empty() {
+        return Ok(None);
     }
     running.sort();
     let listed = running.iter().take(LISTED_MAX).map(|(_, task, name)| {
@@ -123,13 +124,13 @@ async fn only_running_activity(api: &ApiState, key: &InstanceKey) -> Result<Opti
             name = Phrase::name(name)
         )
     });
-    let message = "nothing is waiting for a retry, and several activities are running";
-    Err(ApiError::new(ErrorCode::FailedPrecondition, message)
+    let message = "nothing is waiting for a retry, but activities are running";
+    Ok(Some(ApiError::new(ErrorCode::FailedPrecondition, message)
         .about("task")
         .hint(phrase!(
             "to redeliver one, pass its task ID as --task, or as \"task\"; these have run the longest: {listed}",
             listed = Phrase::join(listed, ", ")
-        )))
+        ))))
 }
 
 /// Retries only the work that is held because of a code mismatch. The status of the instance does not matter, because activities

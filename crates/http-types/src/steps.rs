@@ -134,11 +134,10 @@ pub struct FailedStep {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RetryRequest {
     /// Whether to also fire a timer that follows a failure but does not match a retry policy's
-    /// delays. The code may have handled that failure and be waiting for something else. If
-    /// nothing waits for a retry, redelivers the running activity instead, which may then run
-    /// twice. Default: `false`.
+    /// delays. The code may have handled that failure and be waiting for something else. Default:
+    /// `false`.
     pub force: Option<bool>,
-    /// Task ID of the running activity to redeliver, which is required if several are running.
+    /// Task ID of the running activity to redeliver, which may then run twice.
     /// Nothing else is retried. Requires `force`.
     pub task: Option<i32>,
     /// Whether to also have a worker replay the instance, even if it has no new events. This resumes

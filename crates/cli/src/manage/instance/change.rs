@@ -1,8 +1,9 @@
 //! Starts and changes instances.
 
 use longhaul_http_types::{
-    InstanceRef, Orchestration, PurgeRequest, Purged, RaiseEventRequest, ReasonRequest,
-    RestartRequest, Retried, RetryRequest, Rewound, StartRequest, TerminateRequest,
+    InstanceRef, Orchestration, Pending, PendingKind, PendingState, PurgeRequest, Purged,
+    RaiseEventRequest, ReasonRequest, RestartRequest, Retried, RetryRequest, Rewound, StartRequest,
+    TerminateRequest,
 };
 use serde::Serialize;
 
@@ -174,9 +175,20 @@ pub(in super::super) async fn retry(
     session: &mut Session<'_>,
 ) -> Result<Outcome, Failure> {
     let api = Api::open_hub(&named.target)?;
-    let retried: Retried = api
-        .post(&api.in_hub(&[kind, &named.id, "retry"]), &request)
-        .await?;
+    let path = api.in_hub(&[kind, &named.id, "retry"]);
+    let may_redeliver =
+        request.force.is_some() && request.task.is_none() && request.replay.is_none();
+    let retried: Retried = match api.post(&path, &request).await {
+        Err(nothing) if may_redeliver && nothing.kind == FailureKind::Rejected => {
+            let task = Some(
+                only_running_activity(&api, &named.id)
+                    .await
+                    .ok_or(nothing)?,
+            );
+            api.post(&path, &RetryRequest { task, ..request }).await?
+        }
+        retried => retried?,
+    };
     let counts = [
         (retried.steps, "steps retried"),
         (retried.parked, "parked items offered"),
@@ -202,6 +214,18 @@ pub(in super::super) async fn retry(
     );
     session.say(named.target.target.output, shown(&retried, table))?;
     Ok(Outcome::Done)
+}
+
+/// Returns the task ID of an instance's running activity, if it is known to have exactly one.
+async fn only_running_activity(api: &Api, id: &str) -> Option<i32> {
+    let path = api.in_hub(&["orchestrations", id, "pending"]);
+    let pending: Pending = api.get(&path, &[]).await.ok()?;
+    let mut running = pending
+        .items
+        .iter()
+        .filter(|it| it.kind == PendingKind::Activity && it.state == PendingState::AtWorker);
+    let task = running.next()?.task_id;
+    task.filter(|_| running.next().is_none() && pending.more.is_none())
 }
 
 /// Runs `suspend` and `resume`, whose only argument is a reason.

@@ -48,3 +48,30 @@ async fn hung_workers_are_shown_and_released() {
     }
     golden::check("manage/hung", &transcript.join("\n"));
 }
+
+#[tokio::test]
+async fn a_forced_retry_redelivers_an_activity_only_if_no_other_one_runs() {
+    let running = |task: i32| json!({ "kind": "activity", "taskId": task, "state": "at-worker" });
+    for (items, code, requests) in [
+        (vec![running(3)], 0, 3),
+        (vec![running(3), running(4)], 5, 2),
+    ] {
+        let api = FakeApi::start().await;
+        api.respond(
+            409,
+            json!({ "error": { "code": "failed_precondition", "message": "nothing waits" } }),
+        );
+        api.respond(
+            200,
+            json!({ "asOf": "2026-12-18T11:58:00Z", "items": items }),
+        );
+        api.respond(
+            200,
+            json!({ "instanceId": "video", "steps": 0, "parked": 0, "redelivered": 1 }),
+        );
+        let ended = typed(&api, &["instance", "retry", "video", "--force"]).await;
+        let asked = api.asked();
+        assert_eq!((ended.code, asked.len()), (code, requests), "{ended:?}");
+        assert!(asked.get(2).is_none_or(|it| it.contains(r#""task":3"#)));
+    }
+}
