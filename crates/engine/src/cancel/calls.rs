@@ -145,6 +145,20 @@ pub(crate) fn retried_children(runs: &[Bytes]) -> BTreeSet<i32> {
     retried.map(|it| it.id).collect()
 }
 
+/// Returns the number of failed calls that a turn with these framed events repeats; `None` if it also starts or sends anything else.
+///
+/// This is also used inside [`crate::apply()`].
+pub(crate) fn count_retries(runs: &[Bytes], turn: Bytes) -> Option<usize> {
+    let started = entries(&unframed(&[turn]));
+    let calls = calls_in(&unframed(runs));
+    let failed = calls
+        .iter()
+        .filter(|it| it.end.is_some_and(|end| end.has_failed));
+    let failed = BTreeSet::from_iter(failed.map(identity));
+    let are_retries = started.iter().all(|it| failed.contains(&identity(it)));
+    are_retries.then_some(started.len())
+}
+
 fn unframed(runs: &[Bytes]) -> Vec<Bytes> {
     let frames = runs.iter().cloned().flat_map(Frames::new);
     frames.flatten().collect()

@@ -10,19 +10,20 @@ use bytes::Bytes;
 
 use super::context::Context;
 use super::ending::End;
+use super::turn::make_timers;
 use super::{descendants, terminate, timers};
 use crate::cancel::{
-    Advance, Cancellation, Phase, Request, RetryWatch, Step, events, has_failed_cleanup,
-    retried_children,
+    Advance, Cancellation, Phase, Request, RetryWatch, Step, count_retries, events,
+    has_failed_cleanup, retried_children,
 };
-use crate::command::CompleteTurn;
+use crate::command::{CompleteTurn, TimerDraft};
 use crate::dispatch::{committed_history, will_be_suspended};
 use crate::effects::{Effect, Reply};
 use crate::history::event;
-use crate::history::read::{Stored, read};
+use crate::history::read::{Stored, read, timer_due};
 use crate::instance::{Activity, Child, InboxKind, InboxMessage, Status, Timer};
 use crate::key::InstanceKey;
-use crate::lists::{map, queue};
+use crate::lists::{self, map, queue};
 use crate::tables::TableFault;
 
 /// Starts a cancellation. A leased turn becomes stale, so that the history shows all calls that are open.
@@ -121,11 +122,7 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
             let cancellation = existing(context, key)?;
             (cancellation.phase, cancellation.unread) = (Phase::Postponed, unread);
         }
-        Step::Defer if is_live && is_requested => {
-            let notice = notice(context, key)?;
-            existing(context, key)?.phase = Phase::Deferred;
-            queue::push_back(context.tables, key, notice)?;
-        }
+        Step::Defer if is_live && is_requested => defer(context, key)?,
         Step::Deliver { kept, replies } if has_stopped => deliver(context, key, kept, replies)?,
         Step::Proceed { timers, watches } if is_watched => {
             let cancellation = existing(context, key)?;
@@ -138,6 +135,13 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
     }
     changed(context, key)?;
     Ok(Reply::Done)
+}
+
+fn defer(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let notice = notice(context, key)?;
+    let cancellation = existing(context, key)?;
+    (cancellation.phase, cancellation.unread) = (Phase::Deferred, 0);
+    queue::push_back(context.tables, key, notice)
 }
 
 fn watch_if(watches: bool) -> RetryWatch {
@@ -242,25 +246,73 @@ pub(crate) fn discard_ignored(
     turn: &CompleteTurn,
     reaction: Reaction,
 ) -> Result<bool, TableFault> {
-    let (key, real) = (&turn.key, context.real);
-    let cancellation = existing(context, key)?;
+    let cancellation = existing(context, &turn.key)?;
     let is_ignored = cancellation.phase == Phase::Delivered
         && !cancellation.has_failed_calls
         && !reaction.has_acted
         && reaction.consumed >= cancellation.unread;
     if is_ignored {
         cancellation.phase = Phase::Ignored;
-        let instance = context.tables.instance_mut(key)?.expect("just changed");
-        instance.turns += 1;
-        instance.last_response_id = turn.computed.as_ref().map_or(0, |it| it.response_id);
-        instance.touch(real);
-        // A client that keeps the execution in memory has to read it again.
-        context
-            .effects
-            .push(Effect::TurnVoided { key: key.clone() });
-        changed(context, key)?;
+        discard(context, turn)?;
     }
     Ok(is_ignored)
+}
+
+/// Discards a turn which shows that the timers that have fired early for it were no backoffs. Returns whether it has.
+///
+/// The orchestrator has then caught the failure, so the cancellation is deferred. The timers run again, because the steps after them
+/// must not happen early.
+pub(crate) fn discard_premature(
+    context: &mut Context<'_>,
+    turn: &CompleteTurn,
+) -> Result<bool, TableFault> {
+    let (key, computed) = (&turn.key, turn.computed.as_deref());
+    let cancellation = existing(context, key)?;
+    let unread = cancellation.unread as usize;
+    let follows_backoffs = cancellation.phase == Phase::Postponed && unread > 0;
+    let has_continued = computed.is_some_and(|it| it.succession.is_some());
+    if !follows_backoffs || cancellation.request.force || has_continued {
+        return Ok(false);
+    }
+    let framed = computed.map_or(turn.facts.len(), |it| it.history_bytes as usize);
+    let history = committed_history(context.tables, key)?.unwrap_or_default();
+    let retries = count_retries(&history, turn.facts.slice(..framed));
+    if retries.is_some_and(|it| it > 0 || turn.ending.is_some()) {
+        return Ok(false);
+    }
+    let mut front: Vec<InboxMessage> = queue::take_front(context.tables, key, unread)?;
+    let early = Vec::from_iter(front.iter().filter_map(early_timer));
+    front.retain(|it| early_timer(it).is_none());
+    queue::prepend(context.tables, key, front)?;
+    make_timers(context, key, &turn.execution, early)?;
+    lists::spill_awaited(context.tables, key)?;
+    defer(context, key)?;
+    discard(context, turn)?;
+    Ok(true)
+}
+
+/// Returns the timer of a message if it has fired before it was due.
+fn early_timer(message: &InboxMessage) -> Option<TimerDraft> {
+    let (InboxKind::TimerFired { fire_at: fired_at }, Stored::TimerFired(timer_id)) =
+        (message.kind, read(&message.event))
+    else {
+        return None;
+    };
+    let fire_at = timer_due(&message.event).filter(|it| *it > fired_at)?;
+    Some(TimerDraft { timer_id, fire_at })
+}
+
+fn discard(context: &mut Context<'_>, turn: &CompleteTurn) -> Result<(), TableFault> {
+    let (key, real) = (&turn.key, context.real);
+    let instance = context.tables.instance_mut(key)?.expect("just changed");
+    instance.turns += 1;
+    instance.last_response_id = turn.computed.as_ref().map_or(0, |it| it.response_id);
+    instance.touch(real);
+    // A client that keeps the execution in memory has to read it again.
+    context
+        .effects
+        .push(Effect::TurnVoided { key: key.clone() });
+    changed(context, key)
 }
 
 /// Follows a committed turn.

@@ -69,7 +69,8 @@ pub(crate) fn complete(
         .as_ref()
         .map(|_| cancel::Reaction::of(&turn));
     if let Some(reaction) = reaction
-        && cancel::discard_ignored(context, &turn, reaction)?
+        && (cancel::discard_ignored(context, &turn, reaction)?
+            || cancel::discard_premature(context, &turn)?)
     {
         return Ok(Reply::Done);
     }
@@ -372,7 +373,7 @@ fn schedule_activities(
 }
 
 /// Creates timers. One that is due already fires immediately and is part of the next turn.
-fn make_timers(
+pub(super) fn make_timers(
     context: &mut Context<'_>,
     key: &InstanceKey,
     execution: &ExecutionId,

@@ -190,6 +190,11 @@ pub(crate) fn final_failure(event: &[u8]) -> Option<&[u8]> {
     content(content(event, 4)?, 3)
 }
 
+/// Returns the time at which the timer of a TimerFired event was due.
+pub(crate) fn timer_due(event: &[u8]) -> Option<Timestamp> {
+    content(content(event, 13)?, 1).map(timestamp)
+}
+
 /// Returns the name of an EventRaised event.
 pub(crate) fn raised_name(event: &[u8]) -> Option<&str> {
     str::from_utf8(content(content(event, 17)?, 1)?).ok()

@@ -245,16 +245,18 @@ fn a_backoff_ends_early_and_the_next_attempt_fails_before_the_event() {
 
 #[test]
 fn compensation_is_not_interrupted() {
-    let direct = vec![vec![call(2, "Undo")]];
-    let with_timeout = vec![vec![call(2, "Undo"), timer(3)]];
-    let after_pause = vec![vec![timer(3)], vec![call(2, "Undo")]];
-    for turns in [direct, with_timeout, after_pause] {
+    let direct = (vec![call(2, "Undo")], false);
+    let with_timeout = (vec![call(2, "Undo"), timer(3)], false);
+    let after_pause = (vec![call(2, "Undo")], true);
+    for (actions, pauses) in [direct, with_timeout, after_pause] {
         let mut stage = Stage::with(vec![call(1, "Pay")]);
         stage.fail("x", 1);
-        for actions in turns {
-            stage.act("x", actions);
-            stage.cancel("x");
+        if pauses {
+            stage.act("x", vec![timer(3)]);
+            stage.fire("x", 3);
         }
+        stage.act("x", actions);
+        stage.cancel("x");
         assert_eq!(stage.phase("x"), Some(Phase::Deferred));
         assert_eq!(
             (stage.news("x"), stage.activities("x").len()),
@@ -268,6 +270,35 @@ fn compensation_is_not_interrupted() {
         stage.succeed("x", 2);
         stage.act("x", vec![end(4, Status::Failed)]);
         assert_eq!(stage.view("x").status, Status::Failed);
+    }
+}
+
+#[test]
+fn a_timer_that_is_no_backoff_runs_to_its_end() {
+    for has_other_call in [false, true] {
+        let other = has_other_call.then(|| call(2, "Book"));
+        let mut stage = Stage::with([call(1, "Mail")].into_iter().chain(other).collect());
+        stage.fail("x", 1);
+        stage.act("x", vec![timer(3)]);
+        let (history, timers) = (stage.history("x"), stage.timers("x"));
+        stage.cancel("x");
+        assert_eq!(stage.news("x"), ["3 fired"]);
+        stage.act("x", vec![call(4, "Charge")]);
+        assert_eq!(stage.phase("x"), Some(Phase::Deferred));
+        assert_eq!((stage.history("x"), stage.timers("x")), (history, timers));
+        assert_eq!(stage.activities("x").len(), 0);
+        assert_eq!(stage.news("x").pop().as_deref(), Some(EVENT));
+        stage.act("x", Vec::new());
+
+        let mut forced = stage.clone();
+        forced.run("x", request("x", true));
+        assert_eq!(forced.news("x"), ["3 fired"]);
+        forced.act("x", vec![call(4, "Charge")]);
+        assert_eq!(forced.news("x"), [EVENT, "4 canceled: never started"]);
+
+        stage.fire("x", 3);
+        stage.act("x", vec![call(4, "Charge")]);
+        assert_eq!(stage.activities("x").len(), 1);
     }
 }
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_engine::cancel::{self, Delivery, LeaderFacts, NEVER_TAG, Phase, Plan, Request};
 use longhaul_engine::history::event;
-use longhaul_engine::instance::{Activity, Tags};
+use longhaul_engine::instance::{Activity, Tags, Timer};
 use longhaul_engine::lists::map;
 use longhaul_engine::turn::Action;
 use longhaul_engine::{Command, Instance, Reply, Status};
 use longhaul_proto::sidecar::TaskFailureDetails;
 use longhaul_proto::sidecar::history_event::EventType;
+use longhaul_types::Timestamp;
 
 use crate::support::{Cluster, START, decode, kind_name};
 
@@ -176,6 +177,27 @@ impl Stage {
         });
         visited.expect("readable");
         all
+    }
+
+    /// Returns the action IDs and due times of the timers that have not fired.
+    pub(super) fn timers(&mut self, id: &str) -> Vec<(i32, Timestamp)> {
+        let key = Cluster::key(id);
+        let (home, mut all) = (self.home(&key), Vec::new());
+        let visited = map::visit(&mut self.partitions[home], &key, |_, it: &Timer| {
+            all.push((it.timer_id, it.fire_at));
+            ControlFlow::Continue(())
+        });
+        visited.expect("readable");
+        all
+    }
+
+    pub(super) fn fire(&mut self, id: &str, timer_id: i32) {
+        let command = Command::FireEarly {
+            key: Cluster::key(id),
+            execution: self.live(id).execution.clone(),
+            timer_ids: vec![timer_id],
+        };
+        assert_eq!(self.run(id, command), Reply::Done);
     }
 
     pub(super) fn succeed(&mut self, id: &str, task_id: i32) {
