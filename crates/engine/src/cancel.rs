@@ -22,7 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use longhaul_types::{ExecutionId, Timestamp};
 
-pub(crate) use self::calls::{count_retries, has_failed_cleanup, retried_children};
+pub(crate) use self::calls::{count_retries, has_failed_cleanup, old_timers, retried_children};
 pub use self::events::reason_in;
 pub use self::plan::{Delivery, LeaderFacts, Next, Outlook, Plan, PlannedCall, next, plan};
 use crate::dispatch::will_be_suspended;

@@ -159,6 +159,19 @@ pub(crate) fn count_retries(runs: &[Bytes], turn: Bytes) -> Option<usize> {
     are_retries.then_some(started.len())
 }
 
+/// Returns the action IDs of the timers that the orchestrator has created before it was told about a cancellation.
+///
+/// This is also used inside [`crate::apply()`].
+pub(crate) fn old_timers(runs: &[Bytes]) -> BTreeSet<i32> {
+    let events = unframed(runs);
+    let told = events.iter().rposition(|it| is_notice(it)).unwrap_or(0);
+    let ids = events[..told].iter().filter_map(|it| match read(it) {
+        Stored::TimerCreated(id, _) => Some(id),
+        _ => None,
+    });
+    ids.collect()
+}
+
 fn unframed(runs: &[Bytes]) -> Vec<Bytes> {
     let frames = runs.iter().cloned().flat_map(Frames::new);
     frames.flatten().collect()

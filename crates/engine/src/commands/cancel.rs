@@ -14,7 +14,7 @@ use super::turn::make_timers;
 use super::{descendants, terminate, timers};
 use crate::cancel::{
     Advance, Cancellation, Phase, Request, RetryWatch, Step, count_retries, events,
-    has_failed_cleanup, retried_children,
+    has_failed_cleanup, old_timers, retried_children,
 };
 use crate::command::{CompleteTurn, TimerDraft};
 use crate::dispatch::{committed_history, will_be_suspended};
@@ -139,8 +139,7 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
 
 fn defer(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
     let notice = notice(context, key)?;
-    let cancellation = existing(context, key)?;
-    (cancellation.phase, cancellation.unread) = (Phase::Deferred, 0);
+    existing(context, key)?.phase = Phase::Deferred;
     queue::push_back(context.tables, key, notice)
 }
 
@@ -258,37 +257,74 @@ pub(crate) fn discard_ignored(
     Ok(is_ignored)
 }
 
-/// Discards a turn which shows that the timers that have fired early for it were no backoffs. Returns whether it has.
+/// Discards a turn which shows that the cancellation should not have fired its timers early, and restores them. Returns whether it has.
 ///
-/// The orchestrator has then caught the failure, so the cancellation is deferred. The timers run again, because the steps after them
-/// must not happen early.
+/// The steps after a timer must not happen early. If it was taken for a backoff, the orchestrator has caught the failure, so the
+/// cancellation is deferred.
 pub(crate) fn discard_premature(
     context: &mut Context<'_>,
     turn: &CompleteTurn,
 ) -> Result<bool, TableFault> {
-    let (key, computed) = (&turn.key, turn.computed.as_deref());
+    let key = &turn.key;
     let cancellation = existing(context, key)?;
-    let unread = cancellation.unread as usize;
-    let follows_backoffs = cancellation.phase == Phase::Postponed && unread > 0;
-    let has_continued = computed.is_some_and(|it| it.succession.is_some());
-    if !follows_backoffs || cancellation.request.force || has_continued {
+    let (phase, unread) = (cancellation.phase, cancellation.unread);
+    let is_forced = cancellation.request.force;
+    let computed = turn.computed.as_deref();
+    let is_premature = match phase {
+        _ if computed.is_some_and(|it| it.succession.is_some()) => false,
+        Phase::Postponed if unread > 0 && !is_forced => {
+            retries_in(context, turn)?.is_none_or(|it| it == 0 && turn.ending.is_none())
+        }
+        Phase::Delivered | Phase::CleaningUp => {
+            follows_old_timer(context, turn)? && retries_in(context, turn)?.is_none()
+        }
+        _ => false,
+    };
+    if !is_premature {
         return Ok(false);
     }
-    let framed = computed.map_or(turn.facts.len(), |it| it.history_bytes as usize);
-    let history = committed_history(context.tables, key)?.unwrap_or_default();
-    let retries = count_retries(&history, turn.facts.slice(..framed));
-    if retries.is_some_and(|it| it > 0 || turn.ending.is_some()) {
-        return Ok(false);
-    }
-    let mut front: Vec<InboxMessage> = queue::take_front(context.tables, key, unread)?;
+    let count = unread.max(turn.consumed) as usize;
+    let mut front: Vec<InboxMessage> = queue::take_front(context.tables, key, count)?;
     let early = Vec::from_iter(front.iter().filter_map(early_timer));
     front.retain(|it| early_timer(it).is_none());
     queue::prepend(context.tables, key, front)?;
     make_timers(context, key, &turn.execution, early)?;
     lists::spill_awaited(context.tables, key)?;
-    defer(context, key)?;
+    let cancellation = existing(context, key)?;
+    cancellation.unread = 0;
+    match phase {
+        Phase::Postponed => defer(context, key)?,
+        Phase::Delivered => cancellation.phase = Phase::Ignored,
+        _ => {}
+    }
     discard(context, turn)?;
     Ok(true)
+}
+
+/// Returns the number of failed calls that a turn repeats; `None` if it also starts or sends anything else.
+fn retries_in(context: &mut Context<'_>, turn: &CompleteTurn) -> Result<Option<usize>, TableFault> {
+    let computed = turn.computed.as_deref();
+    let framed = computed.map_or(turn.facts.len(), |it| it.history_bytes as usize);
+    let history = committed_history(context.tables, &turn.key)?.unwrap_or_default();
+    Ok(count_retries(&history, turn.facts.slice(..framed)))
+}
+
+/// Returns whether a turn has consumed a timer from before the cancellation that has fired early.
+fn follows_old_timer(context: &mut Context<'_>, turn: &CompleteTurn) -> Result<bool, TableFault> {
+    let (mut left, mut early) = (turn.consumed, Vec::<TimerDraft>::new());
+    queue::visit(context.tables, &turn.key, |message: &InboxMessage| {
+        if left == 0 {
+            return ControlFlow::Break(());
+        }
+        left -= 1;
+        early.extend(early_timer(message));
+        ControlFlow::Continue(())
+    })?;
+    if early.is_empty() {
+        return Ok(false);
+    }
+    let old = old_timers(&committed_history(context.tables, &turn.key)?.unwrap_or_default());
+    Ok(early.iter().any(|it| old.contains(&it.timer_id)))
 }
 
 /// Returns the timer of a message if it has fired before it was due.

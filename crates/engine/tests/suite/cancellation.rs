@@ -415,6 +415,24 @@ fn timers_from_before_fire_once_nothing_else_is_left() {
 }
 
 #[test]
+fn a_timer_from_before_starts_no_step_early() {
+    for (logs, phase) in [(false, Phase::Ignored), (true, Phase::CleaningUp)] {
+        let mut stage = Stage::with(vec![call(1, "Mail"), timer(2)]);
+        let timers = stage.timers("x");
+        stage.cancel("x");
+        if logs {
+            stage.act("x", vec![call(3, "Log")]);
+            stage.succeed("x", 3);
+        }
+        stage.act("x", Vec::new());
+        assert_eq!(stage.news("x"), ["2 fired"]);
+        stage.act("x", vec![call(4, "Charge")]);
+        assert_eq!((stage.phase("x"), stage.timers("x")), (Some(phase), timers));
+        assert_eq!((stage.activities("x").len(), stage.news("x").len()), (0, 0));
+    }
+}
+
+#[test]
 fn retries_of_a_canceled_call_fail_without_running() {
     let mut stage = canceled_saga();
     let mut pausing = stage.clone();
