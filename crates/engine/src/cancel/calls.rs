@@ -203,6 +203,8 @@ struct Reader<'a> {
     /// The failed attempts that the orchestrator may repeat.
     idle: BTreeMap<Identity<'a>, Vec<usize>>,
     canceled: BTreeSet<Identity<'a>>,
+    /// Number of attempts that have begun and not ended.
+    open: usize,
     turn: Turn,
 }
 
@@ -211,8 +213,8 @@ struct Reader<'a> {
 struct Turn {
     /// The failed attempts that have got neither a timer nor a successor.
     failed: VecDeque<usize>,
-    /// The timers that were taken for the pauses after first attempts.
-    first_pauses: Vec<i32>,
+    /// The timers that were taken for backoffs, except for those between the retries of a canceled call.
+    pauses: Vec<i32>,
     successes: usize,
     new_calls: usize,
     /// Whether the timer after a canceled attempt has fired.
@@ -227,6 +229,7 @@ impl<'a> Reader<'a> {
             found: Found::default(),
             idle: BTreeMap::new(),
             canceled: BTreeSet::new(),
+            open: 0,
             turn: Turn::default(),
         }
     }
@@ -263,6 +266,7 @@ impl<'a> Reader<'a> {
         });
         let before = earlier.map_or(0, |it| self.found.attempts[it]);
         self.found.attempts.push(before + 1);
+        self.open += 1;
         if earlier.is_none() {
             self.turn.new_calls += 1;
             self.found.last_new = Some(call);
@@ -275,6 +279,7 @@ impl<'a> Reader<'a> {
     fn end(&mut self, call: usize) {
         let entries = self.entries;
         let entry = &entries[call];
+        self.open -= 1;
         if entry.end.is_some_and(|it| !it.has_failed) {
             self.turn.successes += 1;
             return;
@@ -291,8 +296,9 @@ impl<'a> Reader<'a> {
             Stored::TimerCreated(id, _) => {
                 if let Some(call) = self.turn.failed.pop_front() {
                     self.found.sleeping.insert(id, call);
-                    let is_first = self.found.attempts[call] == 1;
-                    self.turn.first_pauses.extend(is_first.then_some(id));
+                    let may_be_timeout = self.found.attempts[call] == 1
+                        || !was_canceled(self.events, &self.entries[call]);
+                    self.turn.pauses.extend(may_be_timeout.then_some(id));
                 }
             }
             Stored::TimerFired(id) => {
@@ -327,9 +333,11 @@ impl<'a> Reader<'a> {
 
     fn end_turn(&mut self) {
         let mut turn = std::mem::take(&mut self.turn);
-        // A failure has led to a new call, so a timer beside it is the timeout of that call and no backoff.
-        if turn.new_calls > turn.successes {
-            let timers = turn.first_pauses.iter();
+        // A failure has led to a new call, so a timer beside it is the timeout of that call and no backoff. A success does not explain
+        // the new call if all earlier calls have ended, because the orchestrator may have awaited them together.
+        let follows_all = turn.new_calls > 0 && turn.new_calls == self.open;
+        if turn.new_calls > turn.successes || follows_all {
+            let timers = turn.pauses.iter();
             turn.failed
                 .extend(timers.filter_map(|id| self.found.sleeping.remove(id)));
         }

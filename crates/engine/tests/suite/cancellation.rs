@@ -274,6 +274,24 @@ fn compensation_is_not_interrupted() {
 }
 
 #[test]
+fn the_timeout_of_a_compensation_is_no_backoff() {
+    let mut retried = Stage::with(vec![call(1, "Pay")]);
+    retried.fail("x", 1);
+    retried.act("x", vec![timer(2)]);
+    retried.fire("x", 2);
+    retried.act("x", vec![call(3, "Pay")]);
+    let mut fanned_out = Stage::with(vec![call(2, "Book"), call(3, "Pay")]);
+    fanned_out.succeed("x", 2);
+    for mut stage in [retried, fanned_out] {
+        stage.fail("x", 3);
+        stage.act("x", vec![call(4, "Undo"), timer(5)]);
+        stage.cancel("x");
+        assert_eq!(stage.phase("x"), Some(Phase::Deferred));
+        assert_eq!(stage.activities("x").len(), 1);
+    }
+}
+
+#[test]
 fn a_timer_that_is_no_backoff_runs_to_its_end() {
     for has_other_call in [false, true] {
         let other = has_other_call.then(|| call(2, "Book"));
