@@ -502,7 +502,10 @@ impl Router {
             let found = self.look_up(&parent, children).await?;
             let runs_again = |it: &&Descendant| match it.outcome {
                 ChildOutcome::StartsAgain(why) => {
-                    matches!(why, Restart::CalledAgain | Restart::Terminated)
+                    matches!(
+                        why,
+                        Restart::CalledAgain | Restart::Terminated | Restart::Canceled
+                    )
                 }
                 outcome => matches!(outcome, ChildOutcome::Rewound | ChildOutcome::Reopened),
             };

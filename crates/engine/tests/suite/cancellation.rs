@@ -683,6 +683,23 @@ fn a_rewind_removes_the_cancellation_unless_only_the_cleanup_runs_again() {
 }
 
 #[test]
+fn a_canceled_child_starts_over_instead_of_being_reopened() {
+    let mut stage = Stage::with(vec![child(1, "part")]);
+    stage.act("part", vec![call(1, "Book")]);
+    stage.cancel("part");
+    stage.act("part", vec![end(2, Status::Failed)]);
+    stage.act("x", vec![end(2, Status::Failed)]);
+    let options = RewindOptions {
+        reopen: true,
+        ..RewindOptions::default()
+    };
+    assert_eq!(stage.rewind_with("x", options), Reply::Done);
+    stage.lead();
+    assert_eq!(stage.phase("part"), None);
+    assert_eq!(stage.news("part"), ["ExecutionStarted"]);
+}
+
+#[test]
 fn an_orchestration_cancels_another_with_the_event_in_any_case() {
     for (level, expected) in [
         (

@@ -166,6 +166,7 @@ fn child(descendant: &Descendant, root: &InstanceId) -> Option<RewoundChild> {
         ChildOutcome::Rewound | ChildOutcome::Reopened if is_direct => None,
         ChildOutcome::StartsAgain(Restart::Purged) => Some("it was purged"),
         ChildOutcome::StartsAgain(Restart::Terminated) => Some("it was terminated"),
+        ChildOutcome::StartsAgain(Restart::Canceled) => Some("it was canceled"),
         ChildOutcome::StartsAgain(Restart::Replaced) => {
             Some("another instance has its ID, and is replaced")
         }

@@ -82,7 +82,9 @@ pub(crate) fn follow_parent(
         drop_kept_events: child.drop_kept_events,
         ..RewindOptions::default()
     };
-    match Reaction::of(status, child.failed, child.reopen) {
+    // A canceled child may have undone its steps, and would only fail again if it continued.
+    let is_canceled = child.failed && existing.cancellation.is_some() && !existing.never_ran();
+    match Reaction::of(status, child.failed, child.reopen && !is_canceled) {
         Reaction::Rewind if existing.never_ran() => {
             // The parent's history may lack the input.
             child.creation.input.clone_from(&existing.input);

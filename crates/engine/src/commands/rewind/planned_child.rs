@@ -71,6 +71,8 @@ pub enum Restart {
     Terminated,
     /// Another instance has its id.
     Replaced,
+    /// It was canceled, so it cannot be reopened.
+    Canceled,
     /// The rewind goes back to before its call.
     CalledAgain,
 }
@@ -94,7 +96,9 @@ impl PlannedChild {
             (_, Some(found)) => found,
         };
         let is_child = found.may_be_child_of(parent);
+        let is_canceled = found.status == Status::Terminated && found.cancellation.is_some();
         let restart = match self.call {
+            CallState::Failed if is_child && is_canceled && self.reopen => Restart::Canceled,
             CallState::Open | CallState::Failed if is_child => {
                 return self.outcome_by_status(found.status);
             }
