@@ -161,7 +161,7 @@ impl Pace {
     fn has_windows(&self) -> bool {
         // Probes need slots for activities. If the threads can fill all of these, no further thread may ever be found.
         let activity = WorkKind::Activity;
-        let can_probe = self.usable_threads(activity) < self.limits[activity as usize];
+        let can_probe = self.usable_threads(activity) < self.slots(activity);
         self.spare != Spare::Any && !self.probing.is_ignored() && can_probe
     }
 
@@ -184,7 +184,7 @@ impl Pace {
             false => self.pool.assumed.saturating_sub(self.occupied),
         };
         // Without a slot for probes, further threads would not be found.
-        let occupying = threads..self.limits[activity as usize];
+        let occupying = threads..self.slots(activity);
         self.has_windows()
             && occupying.contains(&activities)
             && self.responses[activity as usize].count(now) == 0

@@ -275,6 +275,27 @@ fn probes_are_rare_while_they_find_nothing() {
 }
 
 #[test]
+fn occupied_slots_stop_turns_only_if_a_probe_can_find_a_free_thread() {
+    for (threads, occupied, windows) in [
+        (2, 1, [LIMIT, 1, LIMIT]),
+        (2, 2, [LIMIT, 0, LIMIT]),
+        (1, 1, [0, 0, 0]),
+    ] {
+        let now = Instant::now();
+        let mut pace = Pace::new(PYTHON, [LIMIT, 2, LIMIT], 0, now);
+        assert_eq!(pace.hold(0, 0, now), None, "it responds to probes");
+        pace.threads = [threads; 3];
+        pace.set_occupied(occupied, now);
+        pace.note_ends(ACTIVITY, Ends::of(occupied, occupied), now);
+        assert_eq!(
+            pace.windows(threads - occupied, now),
+            windows,
+            "{occupied} of {threads}"
+        );
+    }
+}
+
+#[test]
 fn threads_that_were_occupied_when_the_stream_opened_are_found_later() {
     for (free, occupied, within) in [(2, 4, 20 * SECOND), (10, 40, 270 * SECOND)] {
         let mut model = Model::new(PYTHON, free, Spare::None, &[SECOND; 5_000]);
