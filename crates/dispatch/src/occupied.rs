@@ -185,6 +185,22 @@ impl StreamState {
         }
     }
 
+    /// Frees slots in which probes have run. It is unknown which results the worker has dropped, so the oldest slots are freed. Must be
+    /// called without the lock of the pace.
+    pub(crate) fn vacate_oldest(&self, count: u32) {
+        let Some(occupants) = self.occupancy.occupants.get() else {
+            return;
+        };
+        let by_lease = occupants.0.by_lease.lock();
+        let own = by_lease.values().filter(|it| it.stream.id == self.id);
+        let mut own = Vec::from_iter(own.map(|it| (it.since, it.lease)));
+        drop(by_lease);
+        own.sort_by_key(|(since, _)| *since);
+        for (_, lease) in own.into_iter().take(count as usize) {
+            occupants.vacate(&Responded::Lease(lease));
+        }
+    }
+
     /// Returns whether its items were released, and its worker has since responded to all activities. The stream then ends, so that
     /// the worker opens another one.
     pub(crate) fn has_recovered(&self) -> bool {

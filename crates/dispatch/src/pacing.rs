@@ -107,6 +107,8 @@ pub(crate) struct Pace {
     most_threads: u32,
     /// Number of [occupied](crate::occupied) slots. Their threads are not among `threads`.
     occupied: u32,
+    /// The lowest such number since the last round of probes began.
+    occupied_in_round: u32,
     responses: [RecentResponses; 3],
     probing: Probing,
 }
@@ -121,6 +123,7 @@ impl Pace {
             threads: [0; 3],
             most_threads: 0,
             occupied: 0,
+            occupied_in_round: 0,
             responses: [RecentResponses::new(now); 3],
             probing: Probing::new(last_round, now),
         }
@@ -135,6 +138,7 @@ impl Pace {
 
     /// Sets the number of activities that the worker still runs without a lease.
     pub(crate) fn set_occupied(&mut self, occupied: u32, now: Instant) {
+        self.occupied_in_round = self.occupied_in_round.min(occupied);
         if std::mem::replace(&mut self.occupied, occupied) > occupied {
             self.probing.hurry(now);
         }
@@ -233,14 +237,15 @@ impl Pace {
         self.probing.hold(round, index, now)
     }
 
-    /// Lets time pass, and takes the result of a round that is over.
-    pub(crate) fn advance(&mut self, now: Instant) {
+    /// Lets time pass, and takes the result of a round that is over. Returns the number of occupied slots in which its probes have
+    /// run. The worker has dropped the results of so many activities.
+    pub(crate) fn advance(&mut self, now: Instant) -> u32 {
         let Some(Count {
             threads: counted,
             is_inexact,
         }) = self.probing.finish(now)
         else {
-            return;
+            return 0;
         };
         for kind in WorkKind::ALL {
             if self.paces(kind) && counted[kind as usize] > self.usable_threads(kind) {
@@ -254,6 +259,10 @@ impl Pace {
             self.probing.confirm(found >= self.pool.assumed, now);
         }
         self.most_threads = self.most_threads.max(found);
+        let activity = WorkKind::Activity as usize;
+        (counted[activity] + self.occupied_in_round)
+            .saturating_sub(self.limits[activity])
+            .min(self.occupied_in_round)
     }
 
     /// Returns when [`Pace::advance`] or [`Pace::begin_round`] has something to do, while the stream has `leased` items.
@@ -271,20 +280,26 @@ impl Pace {
     ) -> Option<(u64, Range<u32>)> {
         let probes = self.probes_wanted(sent, now);
         let round = (probes > 0).then(|| self.probing.begin(sent, now))??;
+        self.occupied_in_round = self.occupied;
         Some((round, 0..probes))
     }
 
-    /// Only a stream that a window holds back needs probes. They keep within its limit for activities.
+    /// Only a stream that a window or its occupied slots hold back needs probes. They keep within its limit for activities.
     fn probes_wanted(&self, leased: [u32; 3], now: Instant) -> u32 {
+        let activity = WorkKind::Activity;
+        let activities = leased[activity as usize];
+        let may_probe = self.spare != Spare::Any && !self.probing.is_ignored();
+        if may_probe && self.occupied > 0 && activities >= self.slots(activity) {
+            // The SDK keeps to its own limit, so these wait for as long as it really runs the activities of the occupied slots.
+            let room = self.limits[activity as usize].saturating_sub(activities);
+            return room.min(PROBES_MAX);
+        }
         let is_held_back = |kind: &WorkKind| {
             (self.window(*kind, now)..self.slots(*kind)).contains(&leased[*kind as usize])
         };
         let threads = WorkKind::ALL.into_iter().filter(is_held_back);
         let threads = threads.map(|kind| self.threads[kind as usize].max(self.pool.assumed));
-        let activity = WorkKind::Activity;
-        let room = self
-            .slots(activity)
-            .saturating_sub(leased[activity as usize]);
+        let room = self.slots(activity).saturating_sub(activities);
         threads
             .max()
             .map_or(0, |it| it.saturating_mul(2).min(PROBES_MAX).min(room))

@@ -135,7 +135,7 @@ impl WorkerStream {
         if pacer.revision.replace(queues.revision()) != Some(queues.revision()) {
             pace.set_spare(Spare::of(&queues), now);
         }
-        pace.advance(now);
+        let dropped_results = pace.advance(now);
         state.set_windows(&pace, activities, now);
         let is_open = state
             .capacity(WorkKind::Activity)
@@ -145,6 +145,9 @@ impl WorkerStream {
         let leased = if takes_work { state.leased() } else { [0; 3] };
         let mut step = pace.next_step(leased, now);
         drop(pace);
+        if dropped_results > 0 {
+            state.vacate_oldest(dropped_results);
+        }
         if step.take_if(|at| *at <= now).is_some() {
             // Slots are also taken for items that are on their way from other nodes. Their arrival makes the stream poll again.
             let mut begin_round = |unsent: [u32; 3]| {

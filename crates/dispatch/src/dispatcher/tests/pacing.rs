@@ -114,6 +114,29 @@ async fn a_stream_gets_an_activity_for_each_thread_that_is_counted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn probes_free_the_slots_whose_results_the_worker_has_dropped() {
+    for dropped in 0..=2_u32 {
+        let (mut fixture, queues) = (Fixture::new(), with_timeout(None));
+        fan_out(&mut fixture, "a", 2);
+        let mut stream = fixture.stream(2, None);
+        let pool = ThreadPool {
+            assumed: 6,
+            runs_batches: true,
+        };
+        stream.pace(pool, NodeId(1), fixture.now);
+        assert_eq!(probes(&mut stream, &queues).await, []);
+        assert_eq!(fixture.claim(&stream, ACTIVITY).len(), 2);
+        fixture.dispatcher.void_activities(&Fixture::key("a"));
+        let sent = probes(&mut stream, &queues).await;
+        assert_eq!(sent.len(), 2);
+        respond_to_probes(&fixture, HUB, &sent[..dropped as usize]).await;
+        probes(&mut stream, &queues).await;
+        assert_eq!(stream.state.occupied_slots().count, 2 - dropped);
+        assert_eq!(stream.state.free(ACTIVITY), dropped);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_window_follows_the_task_queues() {
     let fixture = Fixture::new();
     let mut stream = paced(&fixture);
