@@ -183,6 +183,21 @@ impl<'a> WorkerPool<'a> {
         }
     }
 
+    /// Returns a released worker that accepts the work, if no other worker does.
+    fn released_taker(&self, group: &Group<'_>) -> Option<&'a WorkerStream> {
+        let takes = |it: &Member<'_>| it.takes(group.kind, group.class);
+        if self.members.iter().any(takes) {
+            return None;
+        }
+        self.facts.streams.iter().find(|&stream| {
+            stream.released
+                && takes(&Member {
+                    stream,
+                    filters: streams::filters(stream),
+                })
+        })
+    }
+
     fn queued(&self, group: &Group<'_>) -> Reason {
         let subject = group.subject("waited");
         let since = self.facts.ago(group.since);
@@ -190,6 +205,19 @@ impl<'a> WorkerPool<'a> {
         let waited = phrase!("{subject} {since}", subject, since);
         if let Some(paused) = self.facts.paused(&waited, group.hold.as_ref()) {
             return paused;
+        }
+        if let Some(stream) = self.released_taker(group) {
+            let text = phrase!(
+                "{waited} for a worker: {id} accepts it, but was released and has not returned its activities.",
+                waited,
+                id = Phrase::name(streams::label(stream))
+            );
+            let advice = "restart that worker, or start another one";
+            return Reason {
+                severity: Concern::Attention,
+                workers: Some(1),
+                ..reason(ReasonKind::WorkersBusy, text).with_advice(advice)
+            };
         }
         let connected = self.members.len() as u64;
         let workers = format::count(connected, "worker is connected", "workers are connected");

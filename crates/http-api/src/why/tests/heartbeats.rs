@@ -50,3 +50,22 @@ fn work_needs_attention_if_all_its_workers_are_occupied() {
     assert_eq!(beside_busy.reasons[0].kind, ReasonKind::WorkersBusy);
     assert_eq!(beside_busy.severity, Concern::Ok);
 }
+
+#[test]
+fn a_released_worker_is_named_if_no_other_one_accepts_the_work() {
+    let released = WorkerStream {
+        released: true,
+        draining: true,
+        ..worker(0, Some("Import"))
+    };
+    let inspection = waiting_for(vec![activity(1, "Import", queued())]);
+    for (other, is_named) in [("Export", true), ("Import", false)] {
+        let why = why(&inspection, &[released.clone(), worker(10, Some(other))]);
+        assert_eq!(
+            why.summary.contains("accepts it, but was released"),
+            is_named,
+            "{}",
+            why.summary
+        );
+    }
+}
