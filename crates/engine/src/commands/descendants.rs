@@ -415,7 +415,7 @@ pub(crate) fn terminate_child(
     request: terminate::Request,
 ) -> Result<(), TableFault> {
     match (addressee(context, key, &child)?, request.recursion()) {
-        (Addressee::Child, _) => drop(terminate::request(context, key, request)?),
+        (Addressee::Child, _) => _ = terminate::request(context, key, request)?,
         (Addressee::Replaced(seqs), Some(recursion)) => {
             send_to_range(context, key, seqs, |it| recursion.message(it))?;
         }
@@ -432,7 +432,7 @@ pub(crate) fn cancel_child(
     request: Request,
 ) -> Result<(), TableFault> {
     match addressee(context, key, &child)? {
-        Addressee::Child => drop(cancel::request(context, key, request)?),
+        Addressee::Child => _ = cancel::request(context, key, request)?,
         Addressee::Replaced(seqs) => {
             send_to_range(context, key, seqs, |it| cancellation(&request, it))?;
         }
