@@ -88,6 +88,23 @@ class TestDeploymentWithoutDrain:
         assert outcome(starts, sdk) == 2
 
 
+class TestShuttingDown:
+    def test_a_worker_that_has_closed_its_stream_keeps_its_activity_while_leaders_and_nodes_change(self, tmp_path: Path):
+        with teams_on(tmp_path, 3, ["python"], has_ids=True) as (nodes, [team]):
+            run = begin(team)
+            team.deploy()
+            # The worker's node and another one each get and lose the leadership.
+            for name in "node-1", "node-2", "node-3", "node-1":
+                for partition in range(len(team.server.partitions())):
+                    line = f"longhaul partition transfer-leader {partition} --to {name}"
+                    until(lambda line=line: team.server.cli(line).returncode == 0, line)
+            team.probe()
+            assert run.starts("render") == 1
+            nodes.restart()
+            team.probe()
+            assert finish(run) == 1
+
+
 class Restart:
     size: int
     has_ids: bool

@@ -273,6 +273,12 @@ impl StreamLeases {
         self.0.lock().held.contains_key(&number)
     }
 
+    /// Returns whether a stream holds any of them.
+    pub(crate) fn has_of_stream(&self, stream: u64) -> bool {
+        let of_stream = LeaseHolder::Stream(stream);
+        self.0.lock().held.values().any(|it| it.holder == of_stream)
+    }
+
     /// Returns the lease with this number, unless it has ended.
     pub(crate) fn get(&self, number: u64) -> Option<StreamLease> {
         self.0.lock().held.get(&number).cloned()

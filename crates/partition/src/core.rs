@@ -275,12 +275,13 @@ impl Shared {
 
     /// Drops the state of a leader. The leases of its workers are kept for the next leader.
     pub(crate) fn end_leadership(&self, mut leader: Leader) {
-        let leases = leader.dispatcher.release_all();
+        leader.dispatcher.release_all(|leases| {
+            if let Some(worker_streams) = self.node.worker_streams.upgrade() {
+                worker_streams.leases().add(leases);
+            }
+        });
         let stats = leader.dispatcher.take_last_stats();
         self.uncollected.lock().get_or_insert_default().merge(stats);
-        if let Some(worker_streams) = self.node.worker_streams.upgrade() {
-            worker_streams.leases().add(leases);
-        }
     }
 
     /// Returns the statistics since the last call; `None` if this replica has not led since then.

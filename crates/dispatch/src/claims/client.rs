@@ -213,10 +213,10 @@ impl Client {
         match self.0.transport.report_leases(link, leased).await {
             Ok(ended) => {
                 let ended: BTreeSet<u64> = ended.into_iter().collect();
+                // Before the streams are woken, because closed ones wait for the end of their leases.
+                self.0.leases.end(ended.iter().copied());
                 let mut registry = self.0.registry.lock();
                 registry.end_takeover(link, &streams, &ended);
-                drop(registry);
-                self.0.leases.end(ended);
             }
             Err(error) => {
                 tracing::debug!(%leader, %error, "could not report leases to a new leader")

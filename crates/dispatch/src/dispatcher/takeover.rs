@@ -216,14 +216,13 @@ impl Dispatcher {
         }
     }
 
-    /// Ends the leadership, and frees the slots of all leases. Returns the leases that no other node can report to the
-    /// next leader.
-    pub fn release_all(&mut self) -> Vec<StreamLease> {
+    /// Ends the leadership, and frees the slots of all leases. First passes the leases that no other node can report to the
+    /// next leader to `keep`, because a closed stream ends as soon as it seems to have no items.
+    pub fn release_all(&mut self, keep: impl FnOnce(Vec<StreamLease>)) {
         self.queue.counts().clear();
-        let known_here = self.leases.known_only_here();
+        keep(self.leases.known_only_here());
         self.stalls = Stalls::default();
         self.leases.clear();
-        known_here
     }
 }
 

@@ -636,7 +636,7 @@ fn losing_leadership_frees_every_slot() {
     fixture.create("a", "A");
     let stream = fixture.stream(1, None);
     fixture.claim_turns(&stream);
-    fixture.dispatcher.release_all();
+    fixture.dispatcher.release_all(drop);
     assert_eq!(stream.state.out(), 0);
 }
 

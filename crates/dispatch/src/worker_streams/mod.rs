@@ -281,26 +281,24 @@ impl WorkerStreams {
             };
             client.request_leases(request).await;
         }
-        let leases = self.0.leases.in_range(partition.range());
-        // Those of reconnecting workers stay, because the leader does not know their identities.
-        let of_streams = leases
-            .iter()
-            .filter(|it| matches!(it.holder, LeaseHolder::Stream(_)));
-        self.0.leases.end(of_streams.map(|it| it.id.number));
-        for lease in leases {
-            match lease.holder {
-                LeaseHolder::Reconnecting { .. } => {
-                    partition.take_over(&lease, None);
-                }
-                LeaseHolder::Stream(number) => {
-                    if let Some(stream) = self.stream(number) {
-                        partition.take_over(&lease, Some(&stream));
-                        if self.stream(number).is_none() {
-                            // It has ended meanwhile.
-                            partition.stream_lost(number);
-                        }
-                    }
-                }
+        for lease in self.0.leases.in_range(partition.range()) {
+            let LeaseHolder::Stream(number) = lease.holder else {
+                // It also stays here, because the leader does not know the identity of its worker.
+                partition.take_over(&lease, None);
+                continue;
+            };
+            let Some(stream) = self.stream(number) else {
+                self.0.leases.end([lease.id.number]);
+                continue;
+            };
+            // Until the leader counts it, because a closed stream ends as soon as it seems to have no items.
+            stream.take_slot(lease.kind());
+            self.0.leases.end([lease.id.number]);
+            partition.take_over(&lease, Some(&stream));
+            stream.free_slots(lease.kind(), 1);
+            if self.stream(number).is_none() {
+                // It has ended meanwhile.
+                partition.stream_lost(number);
             }
         }
     }

@@ -89,10 +89,22 @@ impl WorkerStream {
     /// polled last is woken when that may have changed.
     #[must_use]
     pub fn awaits_completions(&self) -> bool {
-        let [_, activities, batches] = self.state.leased();
         let may_call = !self.state.expired.load(Ordering::Relaxed)
             && self.state.is_finishing.load(Ordering::SeqCst);
-        self.state.is_closed.load(Ordering::SeqCst) && may_call && activities + batches > 0
+        self.state.is_closed.load(Ordering::SeqCst) && may_call && self.has_items_with_effects()
+    }
+
+    /// Returns whether activities or batches are leased to it. Between two leaders, they take no slots.
+    fn has_items_with_effects(&self) -> bool {
+        let takes_slots = || {
+            let [_, activities, batches] = self.state.leased();
+            activities + batches > 0
+        };
+        if takes_slots() || self.worker_streams.leases().has_of_stream(self.state.id) {
+            return true;
+        }
+        // A leader on this node may have taken them over between those two checks.
+        takes_slots()
     }
 
     /// Sets the number of the call that has opened the stream, for [`WorkerStreams::set_expired`].

@@ -15,7 +15,8 @@ impl Fixture {
     /// Ends the leadership, and lets another replica with the same state lead. Returns the leases that it is told
     /// about.
     pub(super) fn change_leader(&mut self) -> Vec<StreamLease> {
-        let kept = self.dispatcher.release_all();
+        let mut kept = Vec::new();
+        self.dispatcher.release_all(|leases| kept = leases);
         let redelivery = RedeliveryPolicy::default();
         self.dispatcher = Dispatcher::new(LeaderTerm::of_whole(2), tokens(), redelivery);
         kept

@@ -1,5 +1,7 @@
 //! Tests of claims while the leaders of partitions change, and while links are cut.
 
+use std::task::Poll;
+
 use longhaul_dispatch::claims::LeasesRequest;
 use longhaul_dispatch::{RECONNECT_MAX, Reconnects, UNSEEN_MAX, WorkerIdentity};
 
@@ -271,6 +273,41 @@ async fn a_worker_that_is_shutting_down_keeps_its_activity_for_longer_when_its_n
             .is_err()
     );
     assert!(timeout(RECONNECT_MAX, other.next()).await.is_ok());
+}
+
+/// Closes a stream, and drops it when it awaits no more completions, as the frontend does.
+async fn shut_down(mut stream: WorkerStream) {
+    stream.close();
+    let completed = std::future::poll_fn(|cx| {
+        drop(stream.poll_claim(cx));
+        match stream.awaits_completions() {
+            true => Poll::Pending,
+            false => Poll::Ready(()),
+        }
+    });
+    completed.await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_that_is_shutting_down_keeps_its_activity_while_leaders_change() {
+    for node in [BYSTANDER, REPLICAS[0], REPLICAS[1]] {
+        let mut leased = Leased::start().await;
+        let router = leased.cluster.router(node);
+        if node != BYSTANDER {
+            // The activity moves to a worker whose node leads at times.
+            drop(std::mem::replace(&mut leased.stream, open(router)));
+            leased.activity = next(&mut leased.stream).await;
+        }
+        let stream = std::mem::replace(&mut leased.stream, open(router));
+        let shutting_down = tokio::spawn(shut_down(stream));
+        for _ in 0..3 {
+            leased.move_leader().await;
+            nothing(&mut leased.stream).await;
+            assert!(!shutting_down.is_finished(), "{node}");
+        }
+        leased.respond().await;
+        until(|| shutting_down.is_finished()).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
