@@ -35,6 +35,11 @@ impl FaultyLinks {
         self.apart.send_replace(Some(node));
     }
 
+    /// Lets those links open again.
+    pub(crate) fn end_partition(&self) {
+        self.apart.send_replace(None);
+    }
+
     /// Holds back all incoming frames from now on.
     pub(crate) fn blackhole(&self) {
         self.silent.send_replace(true);

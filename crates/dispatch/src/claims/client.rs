@@ -19,12 +19,13 @@ use crate::{EncodedItem, LeaseHolder, StreamLease, StreamLeases, StreamState, Ur
 
 /// Pause before the next claim to a node whose last response was missing or invalid.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// How long a new leader waits for other nodes to report their leases.
-const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a new leader waits at most for another node to report its leases. The wait for a node that has failed ends sooner, with
+/// its link.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long this node waits for the responses to its open claims before it reports leases to a new leader.
 const CLAIMS_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a link with the new leader may take to open.
-const LINK_TIMEOUT: Duration = Duration::from_millis(600);
+const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a stopping node waits for the other nodes to confirm its announcement.
 const STOP_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often the conditions of these waits are checked.
@@ -144,7 +145,7 @@ impl Client {
 /// Keeps leases when leaders change.
 impl Client {
     /// Asks other nodes to report the leases of their streams in a partition that this node leads from now on. Returns when they
-    /// have responded, or after a timeout.
+    /// have responded or lost their links, or after a timeout.
     pub(crate) async fn request_leases(&self, request: LeasesRequest) {
         let request = |link| self.0.transport.request_leases(link, request);
         let mut links = self.0.registry.lock().links();

@@ -378,6 +378,23 @@ async fn a_new_leader_learns_the_leases_of_a_node_behind_a_cut_link() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_leader_waits_for_the_leases_of_a_slow_node() {
+    let leased = Leased::start().await;
+    let leader = leased.cluster.leader(partition_of("a")).await;
+    let heir = REPLICAS.into_iter().find(|it| *it != leader).expect("two");
+    let mut other = open(leased.cluster.router(heir));
+    // The node gets the request, but cannot report for a while.
+    let links = &leased.cluster.nodes[&BYSTANDER].faulty_links;
+    links.partition_from(heir);
+    leased.move_leader().await;
+    let waits = timeout(Duration::from_millis(1_500), other.next()).await;
+    assert!(waits.is_err(), "{waits:?}");
+    links.end_partition();
+    nothing(&mut other).await;
+    leased.respond().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_behind_a_cut_link_is_asked_for_its_workers_and_announces_its_stop() {
     let leased = Leased::start_cut(|leader, _| leader).await;
     let leader = leased.cluster.leader(partition_of("a")).await;
