@@ -26,7 +26,8 @@ const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
 const CLAIMS_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a link with the new leader may take to open.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a stopping node waits for the other nodes to confirm its announcement.
+/// How long a stopping node waits for the other nodes to confirm its announcement. A slower node still handles it before the ends of
+/// the streams, which follow it on the same link.
 const STOP_TIMEOUT: Duration = Duration::from_millis(300);
 /// How often the conditions of these waits are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -254,11 +255,16 @@ impl Client {
         let _ = tokio::time::timeout(CLAIMS_TIMEOUT, back).await;
     }
 
+    /// Tells all nodes that this one stops. Returns when they have responded, or after a timeout.
     pub(super) async fn announce_stop(&self, leases: Vec<StreamLease>) {
-        let transport = &self.0.transport;
         let links = self.0.registry.lock().links();
-        let tell = |link| transport.tell(link, Ask::Stopping(leases.clone()));
-        ask_all(links, tell, STOP_TIMEOUT).await;
+        // In separate tasks, because a timeout would cancel the request. A slow leader would then only learn that the streams have
+        // ended, and offer their items again.
+        let responses = Vec::from_iter(links.into_iter().map(|link| {
+            let response = self.0.transport.tell(link, Ask::Stopping(leases.clone()));
+            self.0.runtime.spawn(response)
+        }));
+        drop(tokio::time::timeout(STOP_TIMEOUT, join_all(responses)).await);
     }
 }
 

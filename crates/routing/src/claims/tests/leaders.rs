@@ -212,6 +212,17 @@ async fn an_activity_stays_leased_to_a_worker_whose_node_stops() {
     drop(cluster);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_announcement_of_a_stop_is_not_canceled_if_a_node_is_slow() {
+    let world = World::start(&[ONE, TWO]).await;
+    let (stopping, slow) = (world.node(ONE), world.node(TWO));
+    slow.handler.held.send_replace(true);
+    stopping.handler.claims.announce_stop().await;
+    assert_eq!(stopping.rpc.awaited(), BTreeSet::from([TWO]));
+    slow.handler.held.send_replace(false);
+    until(|| stopping.rpc.awaited().is_empty()).await;
+}
+
 fn open_as(router: &crate::Router, name: &str) -> WorkerStream {
     let stream = router.worker_streams().open(StreamSpec {
         worker_id: Some(name.to_owned()),
