@@ -171,7 +171,7 @@ pub struct StreamState {
     echoes_tokens: AtomicBool,
     /// Whether its worker has closed it, and may still complete its items.
     pub(crate) is_closed: AtomicBool,
-    /// Whether it was closed before its node began to stop. Its worker is then shutting down, and may not reconnect.
+    /// Whether it was closed for another reason than the stop of its node. Its worker is then shutting down, and may not reconnect.
     pub(crate) is_finishing: AtomicBool,
     /// Its worker, if it is open on this node.
     pub(crate) worker: OnceLock<Worker>,

@@ -333,8 +333,9 @@ impl GrpcPort {
             }
         };
         drop(timeout(INTERNAL_STREAMS_TIMEOUT, internal_ended).await);
-        streams.drain();
         let has_others = node.router.has_links();
+        streams.set_undisturbed(!has_others);
+        streams.drain();
         if has_others {
             // Some workers end their stream at GOAWAY although they are still running items.
             node.router.announce_stop().await;
@@ -373,6 +374,7 @@ impl GrpcPort {
         }
         // Again: leaders have changed, and work items were leased and finished.
         node.router.announce_stop().await;
+        streams.set_undisturbed(false);
         self.stopping.grace_over.cancel();
         // The controller may have moved leaderships back to this node meanwhile.
         let given_back = timeout(GOAWAY_TIMEOUT, node.hand_over());

@@ -86,6 +86,8 @@ struct Registry {
     has_seen_payload_store: AtomicBool,
     last_id: AtomicU64,
     draining: AtomicBool,
+    /// See [`WorkerStreams::set_undisturbed`].
+    are_undisturbed: AtomicBool,
     /// Claims work of other nodes; not set on a single node.
     client: OnceLock<Client>,
     leases: StreamLeases,
@@ -342,8 +344,8 @@ impl WorkerStreams {
     }
 
     pub(crate) fn close(&self, state: &Arc<StreamState>) {
-        let draining = self.is_draining();
-        if draining {
+        let reconnects = self.ends_with_node(state);
+        if reconnects {
             self.await_reconnection(state);
         }
         self.0.leases.end_stream(state.id);
@@ -354,7 +356,7 @@ impl WorkerStreams {
             of_hub.wake_streams_of_other_kind(state.spec.capabilities);
         });
         for partition in self.partitions().iter() {
-            match draining {
+            match reconnects {
                 true => partition.stream_reconnects(state.id),
                 false => partition.stream_lost(state.id),
             }

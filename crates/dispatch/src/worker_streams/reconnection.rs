@@ -88,6 +88,20 @@ impl WorkerStreams {
         &self.0.run_times
     }
 
+    /// Sets whether a node that drains leaves the streams and connections of busy workers alone. If one ends meanwhile, its worker has
+    /// stopped, too.
+    pub fn set_undisturbed(&self, are_undisturbed: bool) {
+        self.0
+            .are_undisturbed
+            .store(are_undisturbed, Ordering::SeqCst);
+    }
+
+    /// Returns whether the stop of this node may be the reason why a stream ends now.
+    pub(super) fn ends_with_node(&self, state: &StreamState) -> bool {
+        let is_undisturbed = self.0.are_undisturbed.load(Ordering::SeqCst) && state.out() > 0;
+        self.is_draining() && !is_undisturbed
+    }
+
     /// Marks the nameless workers that cannot be told apart, so that none of them gets the leases of another.
     pub(super) fn find_ambiguous_workers(&self) {
         let states = self.states();

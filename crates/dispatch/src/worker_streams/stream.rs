@@ -76,7 +76,7 @@ impl WorkerStream {
     /// Records that the worker has closed the stream. It gets no new items, and keeps those that it has until it is dropped.
     pub fn close(&self) {
         // Some SDKs close their stream when its node stops, and then open another one.
-        let is_finishing = !self.worker_streams.is_draining();
+        let is_finishing = !self.worker_streams.ends_with_node(&self.state);
         self.state
             .is_finishing
             .store(is_finishing, Ordering::SeqCst);

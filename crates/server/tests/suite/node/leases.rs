@@ -180,6 +180,28 @@ async fn a_worker_gets_its_activity_and_its_batch_back_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_activity_of_a_worker_that_ends_while_its_node_stops_does_not_wait_for_it() {
+    let dir = new_dir();
+    let node = start_with_grace(&dir, Duration::from_secs(60)).await;
+    let mut worker = Worker::connect(&node, "w", "durabletask-dotnet/1").await;
+    worker.schedule("a").await;
+    worker.activity_of(&["a"]).await;
+    let mut idle = Worker::connect(&node, "idle", "test").await;
+    let ends = async move {
+        // This stream ends when the node begins to drain.
+        while let Ok(Some(_)) = idle.stream.message().await {}
+        drop(worker);
+    };
+    tokio::join!(node.stop(), ends);
+
+    let node = start_with_grace(&dir, Duration::ZERO).await;
+    let mut other = Worker::connect(&node, "other", "test").await;
+    let again = tokio::time::timeout(Duration::from_secs(60), other.activity_of(&["a"])).await;
+    again.expect("it is offered before the time for reconnecting is over");
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_successful_result_of_a_superseded_delivery_counts() {
     let dir = new_dir();
     let node = start_with_grace(&dir, Duration::ZERO).await;
