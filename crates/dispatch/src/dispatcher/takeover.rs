@@ -171,11 +171,8 @@ impl Dispatcher {
     pub fn stream_reconnects(&mut self, stream: u64) {
         let until = Instant::now() + RECONNECT_MAX;
         for number in self.leases.of_stream(stream) {
-            if self
-                .leases
-                .by_number(number)
-                .is_some_and(Lease::has_effects)
-            {
+            if let Some(lease) = self.leases.by_number(number).filter(|it| it.has_effects()) {
+                lease.record_unfinished_run(self.now);
                 self.leases.await_reconnection(number, until);
             }
         }
@@ -220,6 +217,9 @@ impl Dispatcher {
     /// next leader to `keep`, because a closed stream ends as soon as it seems to have no items.
     pub fn release_all(&mut self, keep: impl FnOnce(Vec<StreamLease>)) {
         self.queue.counts().clear();
+        for lease in self.leases.all() {
+            lease.record_unfinished_run(self.now);
+        }
         keep(self.leases.known_only_here());
         self.stalls = Stalls::default();
         self.leases.clear();

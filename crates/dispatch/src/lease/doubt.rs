@@ -90,6 +90,20 @@ impl Lease {
         (hub, kind, name.clone())
     }
 
+    /// Records how long its item has run so far, because its stream or its leader goes away. Otherwise, only the shorter runs of its
+    /// name would limit its doubt.
+    pub(crate) fn record_unfinished_run(&self, now: Timestamp) {
+        let longest = now.since(self.since);
+        if let Some(stream) = self
+            .stream()
+            .filter(|_| self.has_effects() && longest >= LONG)
+        {
+            stream
+                .run_times
+                .add(self.run_name(), Runs { count: 0, longest });
+        }
+    }
+
     /// Returns whether it has been in doubt for so long that its worker has probably dropped the result.
     pub(crate) fn has_outlasted_doubt(&self, now: Timestamp) -> bool {
         let (Some(doubt), Some(stream)) = (&self.doubt, self.stream()) else {

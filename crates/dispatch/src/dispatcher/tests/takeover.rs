@@ -188,6 +188,26 @@ fn a_doubt_ends_sooner_if_enough_runs_of_the_activity_were_short() {
 }
 
 #[test]
+fn a_doubt_lasts_longer_for_an_activity_that_has_outlasted_the_recorded_runs() {
+    let minute = Duration::from_secs(60);
+    let mut fixture = Fixture::new();
+    let (old, new) = (fixture.stream(10, None), fixture.stream(1, None));
+    let (name, count, longest) = ((HUB, WorkKind::Activity, "X".into()), 10, minute / 10);
+    let run_times = fixture.worker_streams.run_times();
+    run_times.add(name, Runs { count, longest });
+    fixture.lease_activity("a", &old);
+    assert!(!fixture.loses_item_after(3 * minute, &old));
+    let lease = StreamLease {
+        doubt_max: Some(HOUR),
+        ..fixture.dispatcher.leases.held_by(old.state.id).remove(0)
+    };
+    fixture.stream_reconnects(old.state.id);
+    assert_eq!(fixture.take_over(&lease, Some(&new)), Takeover::Taken);
+    assert!(!fixture.loses_item_after(11 * minute, &new));
+    assert!(fixture.loses_item_after(minute, &new));
+}
+
+#[test]
 fn a_lease_in_doubt_occupies_no_slot_after_its_end() {
     let mut fixture = Fixture::new();
     let (_, stream) = fixture.return_to_new_stream();
