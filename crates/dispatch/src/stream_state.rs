@@ -173,6 +173,8 @@ pub struct StreamState {
     pub(crate) is_closed: AtomicBool,
     /// Whether it was closed for another reason than the stop of its node. Its worker is then shutting down, and may not reconnect.
     pub(crate) is_finishing: AtomicBool,
+    /// Whether its node is stopping, so that its worker connects to another one.
+    pub(crate) node_stops: AtomicBool,
     /// Its worker, if it is open on this node.
     pub(crate) worker: OnceLock<Worker>,
     /// Those of this node.
@@ -227,6 +229,7 @@ impl StreamState {
             echoes_tokens: AtomicBool::new(spec.capabilities.computes_turns),
             is_closed: AtomicBool::new(false),
             is_finishing: AtomicBool::new(false),
+            node_stops: AtomicBool::new(false),
             worker: OnceLock::new(),
             run_times: RunTimes::default(),
             waits: Mutex::default(),

@@ -8,6 +8,7 @@
 //! Turns are offered again at once. Replaying a turn twice has no effect, and only the first completion counts.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use longhaul_engine::{InstanceKey, TableFault, Tables};
@@ -113,6 +114,13 @@ impl Dispatcher {
             }
             return Takeover::Declined;
         };
+        if self
+            .leases
+            .by_number(number)
+            .is_some_and(|held| has_returned_elsewhere(held, lease, stream))
+        {
+            return Takeover::Ended;
+        }
         // A worker can be back before the end of its old stream is known here.
         let has_moved = match self.leases.by_number(number).and_then(Lease::stream) {
             Some(held) => held.id != stream.id && lease.doubt_max.is_some(),
@@ -224,6 +232,17 @@ impl Dispatcher {
         self.stalls = Stalls::default();
         self.leases.clear();
     }
+}
+
+/// Returns whether a report for a nameless worker's stream concerns a lease that has already returned to a stream which stays open.
+/// Nodes do not learn that, so they also report the lease for the next process with the same address.
+fn has_returned_elsewhere(held: &Lease, report: &StreamLease, stream: &StreamState) -> bool {
+    // Only the leases of nameless workers have this limit.
+    let is_nameless = report.doubt_max == Some(UNSEEN_MAX);
+    let holder = held.stream().filter(|it| it.id != stream.id);
+    is_nameless
+        && held.doubt.is_some()
+        && holder.is_some_and(|it| !it.node_stops.load(Ordering::Relaxed))
 }
 
 /// Returns the work of a lease that an earlier leader gave, or `None` if it is done.

@@ -369,6 +369,7 @@ impl WorkerStreams {
         self.0.draining.store(true, Ordering::Release);
         let by_hub = self.0.by_hub.read();
         for state in by_hub.values().flat_map(|of_hub| &of_hub.streams) {
+            state.node_stops.store(true, Ordering::Relaxed);
             state.waker.wake();
         }
     }

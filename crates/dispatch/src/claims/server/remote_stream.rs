@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use longhaul_types::{HashRange, HubId, PartitionId};
 
@@ -21,8 +21,6 @@ use crate::{
 pub(super) struct RemoteStream {
     pub(super) state: Arc<StreamState>,
     worker_streams: WorkerStreams,
-    /// Whether its node is stopping, so that its worker connects to another one.
-    reconnects: AtomicBool,
 }
 
 impl RemoteStream {
@@ -49,7 +47,6 @@ impl RemoteStream {
         Self {
             state: worker_streams.new_state(spec, Some(foreign)),
             worker_streams: worker_streams.clone(),
-            reconnects: AtomicBool::new(false),
         }
     }
 
@@ -108,7 +105,7 @@ impl RemoteStream {
 
     /// Records that the stream's node is about to stop. When the stream is lost, its worker connects to another node.
     pub(super) fn expect_reconnection(&self) {
-        self.reconnects.store(true, Ordering::Relaxed);
+        self.state.node_stops.store(true, Ordering::Relaxed);
     }
 
     /// Abandons an item that cannot be delivered. It is offered again after a delay.
@@ -149,7 +146,7 @@ fn abandon(worker_streams: &WorkerStreams, hub: HubId, token: &str, delay: Aband
 
 impl Drop for RemoteStream {
     fn drop(&mut self) {
-        let reconnects = self.reconnects.load(Ordering::Relaxed);
+        let reconnects = self.state.node_stops.load(Ordering::Relaxed);
         for partition in self.worker_streams.partitions().iter() {
             match reconnects {
                 true => partition.stream_reconnects(self.state.id),

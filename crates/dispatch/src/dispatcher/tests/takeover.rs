@@ -1,7 +1,7 @@
 //! Tests of leases that earlier leaders gave.
 
 use super::*;
-use crate::{LeaseHolder, Runs, StreamLease, Superseded};
+use crate::{LeaseHolder, Runs, StreamLease, Superseded, UNSEEN_MAX};
 
 impl Fixture {
     /// Creates an instance with an activity, and leases the activity to a worker.
@@ -213,6 +213,22 @@ fn a_lease_in_doubt_occupies_no_slot_after_its_end() {
     let (_, stream) = fixture.return_to_new_stream();
     fixture.dispatcher.void_activities(&Fixture::key("a"));
     assert_eq!(stream.state.free(WorkKind::Activity), 1);
+}
+
+#[test]
+fn a_returned_lease_moves_to_another_nameless_stream_only_when_its_node_stops() {
+    let mut fixture = Fixture::new();
+    let (lease, first) = fixture.return_to_new_stream();
+    let second = fixture.stream(1, None);
+    let report = StreamLease {
+        doubt_max: Some(UNSEEN_MAX),
+        ..lease
+    };
+    assert_eq!(fixture.take_over(&report, Some(&second)), Takeover::Ended);
+    assert_eq!((first.state.out(), second.state.out()), (1, 0));
+    fixture.worker_streams.drain();
+    assert_eq!(fixture.take_over(&report, Some(&second)), Takeover::Taken);
+    assert_eq!((first.state.out(), second.state.out()), (0, 1));
 }
 
 #[test]
