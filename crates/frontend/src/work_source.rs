@@ -14,10 +14,14 @@ use longhaul_proto::backend::v1::ReleaseOrchestrationWorkItemRequest;
 use longhaul_routing::{CompletionKind, ForwardedCompletion, Router};
 use longhaul_types::HubId;
 use prost::Message;
+use tokio::time::{Instant, timeout_at};
 use tokio_stream::Stream;
 
 use crate::metadata::ConnectionClosed;
 use crate::work_item::encode_probe;
+
+/// How long a closed stream keeps its leases behind a proxy. The proxy's connection outlives a worker that crashes, so it proves nothing.
+pub(crate) const PROXIED_GRACE: Duration = Duration::from_secs(30);
 
 /// Yields the work items that a worker stream claims, and its probes.
 pub struct WorkSource {
@@ -69,23 +73,33 @@ impl Drop for WorkSource {
             && session.stream.awaits_completions()
         {
             runtime.spawn(async move {
-                let completed = poll_fn(|cx| {
-                    // A closed stream gives back the items that it still gets.
-                    drop(session.poll_claim(cx));
-                    match session.stream.awaits_completions() {
-                        true => Poll::Pending,
-                        false => Poll::Ready(()),
-                    }
-                });
-                closed
-                    .run_until_cancelled(tokio::time::timeout(grace, completed))
-                    .await;
+                closed.run_until_cancelled(session.finish(grace)).await;
             });
         }
     }
 }
 
 impl Session {
+    /// Waits for the completions of a closed stream: at most for `grace`, and only briefly if its connection turns out to be a proxy's.
+    async fn finish(mut self, grace: Duration) {
+        let deadline = Instant::now() + grace;
+        loop {
+            let completed = poll_fn(|cx| {
+                // A closed stream gives back the items that it still gets.
+                drop(self.poll_claim(cx));
+                match self.stream.awaits_completions() {
+                    true => Poll::Pending,
+                    false => Poll::Ready(()),
+                }
+            });
+            let until = deadline.min(Instant::now() + PROXIED_GRACE);
+            let has_completed = timeout_at(until, completed).await.is_ok();
+            if has_completed || until == deadline || self.stream.shares_connection() {
+                return;
+            }
+        }
+    }
+
     fn poll_claim(&mut self, cx: &mut Context<'_>) -> Poll<Option<Claimed>> {
         let hub = self.stream.spec().hub;
         let queues = || self.router.partitions().task_queues().of(hub);

@@ -107,6 +107,19 @@ impl WorkerStream {
         takes_slots()
     }
 
+    /// Returns whether another worker of its task hub has an open stream on its connection, which is then probably a proxy's.
+    #[must_use]
+    pub fn shares_connection(&self) -> bool {
+        let own = &self.state;
+        let shares = |it: &Arc<StreamState>| {
+            it.id != own.id
+                && it.spec.hub == own.spec.hub
+                && it.connection.get() == own.connection.get()
+                && !it.is_closed.load(Ordering::SeqCst)
+        };
+        own.connection.get().is_some() && self.worker_streams.states().iter().any(shares)
+    }
+
     /// Sets the number of the call that has opened the stream, for [`WorkerStreams::set_expired`].
     pub fn opened_by(&self, call: u64) {
         self.state.call.get_or_init(|| call);

@@ -14,13 +14,10 @@ use crate::metadata::{self, ClientConnection, ConnectionClosed};
 use crate::thread_pool::thread_pool;
 use crate::user_agent;
 use crate::work_item_stream::WorkItemStream;
-use crate::work_source::WorkSource;
+use crate::work_source::{PROXIED_GRACE, WorkSource};
 
-/// How long a closed stream keeps its leases behind a proxy. The proxy's connection outlives a worker that crashes, so it proves nothing.
-const PROXIED_GRACE: Duration = Duration::from_secs(30);
-
-/// The same on a worker's own connection. The limit only matters if a proxy adds no header, or a process gives up its worker and
-/// keeps the connection for a client.
+/// How long a closed stream keeps its leases on a worker's own connection. The limit only matters if a proxy is not recognized, or a
+/// process gives up its worker and keeps the connection for a client.
 const DIRECT_GRACE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A requested worker stream, and the worker that requests it.

@@ -292,6 +292,20 @@ fn the_result_of_a_superseded_delivery_counts_once() {
 }
 
 #[test]
+fn only_an_open_stream_of_another_worker_shows_that_a_connection_is_shared() {
+    let fixture = Fixture::new();
+    let [own, elsewhere, beside] = [1, 2, 1].map(|connection| {
+        let stream = fixture.stream(1, None);
+        stream.came_on(connection);
+        stream
+    });
+    own.close();
+    assert!(own.shares_connection() && !elsewhere.shares_connection());
+    beside.close();
+    assert!(!own.shares_connection());
+}
+
+#[test]
 fn a_turn_is_handed_out_again_at_once() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
