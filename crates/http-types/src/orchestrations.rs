@@ -130,7 +130,7 @@ pub struct OrchestrationRow {
     pub attention: Option<RowAttention>,
     /// The most recent error of a step that the instance is retrying, from the first failure on.
     pub last_error: Option<LastError>,
-    /// Present if the instance has been canceled, whatever its status.
+    /// Present if the instance has been canceled, regardless of its status.
     pub cancellation: Option<Cancellation>,
 }
 

@@ -85,7 +85,7 @@ proptest! {
                 2..=4 => work(&mut stage, id, pick),
                 5 => stage.settle(),
                 6 => stage.leased.retain(|(of, _)| of != id),
-                _ => stage.next(id).into_iter().for_each(|it| drop(stage.only(id, it))),
+                _ => stage.next(id).into_iter().for_each(|it| _ = stage.only(id, it)),
             }
         }
         stage.cancel("x");
