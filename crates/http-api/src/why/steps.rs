@@ -241,7 +241,9 @@ impl Facts<'_> {
 
     /// Explains the wait of an instance whose last external event led to no step.
     pub(super) fn ignored_event(&self) -> Option<Reason> {
-        let (name, at) = self.progress.ignored_event.as_ref()?;
+        // The reason for the cancellation explains its event.
+        let event = self.progress.ignored_event.as_ref();
+        let (name, at) = event.filter(|(name, _)| !longhaul_engine::cancel::is_event(name))?;
         let text = phrase!(
             "The last external event, {name}, arrived {ago} ago and did not trigger a step.",
             name = Phrase::name(name),

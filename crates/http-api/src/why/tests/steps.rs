@@ -111,6 +111,20 @@ fn a_child_advises_the_rewind_of_the_topmost_instance_that_has_failed_with_it() 
 }
 
 #[test]
+fn the_event_of_a_cancellation_is_not_taken_for_a_misspelled_one() {
+    let inspection = running();
+    let progress = Progress {
+        ignored_event: Some(("Longhaul.Cancel".into(), earlier(60))),
+        ..Progress::default()
+    };
+    let why = explain(&Facts {
+        progress,
+        ..facts(&inspection, &[])
+    });
+    assert!(!why.summary.contains("did not trigger"), "{}", why.summary);
+}
+
+#[test]
 fn an_ignored_event_is_named_and_needs_attention_once_it_is_flagged() {
     let inspection = running();
     for (flag, severity) in [
