@@ -191,7 +191,9 @@ def test_a_child_whose_parent_has_its_result_is_rewound_through_the_parent(shop:
     if waits:
         shop.succeeds(commands(refusal)[0])
     with shop.rewinding(commands(refusal)[-1]) as plan:
-        approve(shop, "parent")
+        if waits:
+            shop.hub.raise_event("parent", "approval")
+        shop.hub.completed("parent")
     assert "restarts" in warnings(plan)
     assert shop.effects() == ["check", "pay 1", "pay 2", "pay 1", "pay 2"]
 
