@@ -95,7 +95,9 @@ public static class Functions
             foreach (var part in Bookings.Parts)
             {
                 attempted.Push(part);
+#pragma warning disable DF0108 // The in-process analyzer takes the options for the input.
                 await context.CallActivityAsync("Book", $"{context.InstanceId}|{part}", retry);
+#pragma warning restore DF0108
             }
             return "booked";
         }
