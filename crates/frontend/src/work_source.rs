@@ -63,7 +63,7 @@ impl Stream for WorkSource {
 
 impl Drop for WorkSource {
     fn drop(&mut self) {
-        let (Some(mut session), Some((ConnectionClosed(closed), grace))) =
+        let (Some(session), Some((ConnectionClosed(closed), grace))) =
             (self.session.take(), self.grace.take())
         else {
             return;
