@@ -15,6 +15,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 SDK = ROOT / "tests/sdk"
+WORKERS = ROOT / "tests/replay/workers"
 CACHE = Path(os.environ.get("LONGHAUL_CACHE") or Path.home() / ".cache/longhaul")
 TOOLS = {"javascript": ["node", "npm"], "java": ["javac", "mvn"], "go": ["go"]}
 UNAVAILABLE = r"ENOTFOUND|EAI_AGAIN|ECONNREFUSED|NU1301|(Could not|Failure to) transfer|dial tcp|nor micromamba"
