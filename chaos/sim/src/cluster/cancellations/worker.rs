@@ -43,6 +43,9 @@ pub(super) struct Steps(Arc<Mutex<Begun>>);
 struct Begun {
     /// The instances of the steps that have not returned, by the numbers of their streams and deliveries.
     running: BTreeMap<(u64, u64), String>,
+    /// The stream of each step's first delivery, by the step's instance and task ID.
+    first_streams: BTreeMap<(String, i32), u64>,
+    ended_streams: BTreeSet<u64>,
     booked: BTreeSet<String>,
     undone: BTreeSet<String>,
 }
@@ -63,11 +66,9 @@ struct OpenStream(Steps, u64);
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        self.0
-            .0
-            .lock()
-            .running
-            .retain(|(stream, _), _| *stream != self.1);
+        let mut begun = self.0.0.lock();
+        begun.running.retain(|(stream, _), _| *stream != self.1);
+        begun.ended_streams.insert(self.1);
     }
 }
 
@@ -130,7 +131,12 @@ impl Worker {
             );
         }
         begun.booked.insert(id.clone());
-        begun.running.insert(delivery, id);
+        // The result of a lost worker may still be on its way. It counts, and then nothing waits for the second delivery.
+        let step = (id.clone(), activity.task_id);
+        let first = *begun.first_streams.entry(step).or_insert(delivery.0);
+        if !begun.ended_streams.contains(&first) {
+            begun.running.insert(delivery, id);
+        }
     }
 
     async fn run(
