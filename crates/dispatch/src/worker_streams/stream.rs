@@ -49,6 +49,13 @@ fn begin_pause(time: Duration, cx: &mut Context<'_>) -> Pin<Box<Sleep>> {
     pause
 }
 
+/// Returns the part of a worker's ID that names its host and process. The SDKs append a random part for each worker, and the workers
+/// of one process can share a connection.
+fn process_of(spec: &StreamSpec) -> Option<&str> {
+    let (process, _) = spec.worker_id.as_deref()?.rsplit_once([':', ','])?;
+    Some(process)
+}
+
 impl std::fmt::Debug for WorkerStream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.state.fmt(f)
@@ -107,7 +114,7 @@ impl WorkerStream {
         takes_slots()
     }
 
-    /// Returns whether another worker of its task hub has an open stream on its connection, which is then probably a proxy's.
+    /// Returns whether another process has an open stream for its task hub on its connection, which is then probably a proxy's.
     #[must_use]
     pub fn shares_connection(&self) -> bool {
         let own = &self.state;
@@ -116,6 +123,7 @@ impl WorkerStream {
                 && it.spec.hub == own.spec.hub
                 && it.connection.get() == own.connection.get()
                 && !it.is_closed.load(Ordering::SeqCst)
+                && process_of(&own.spec).is_none_or(|own| process_of(&it.spec) != Some(own))
         };
         own.connection.get().is_some() && self.worker_streams.states().iter().any(shares)
     }

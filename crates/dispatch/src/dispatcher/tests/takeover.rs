@@ -306,6 +306,31 @@ fn only_an_open_stream_of_another_worker_shows_that_a_connection_is_shared() {
 }
 
 #[test]
+fn the_workers_of_one_process_are_not_taken_for_a_proxy() {
+    for (ids, is_proxy) in [
+        (["vm:7:a", "vm:7:b"], false),
+        (["vm,7,a", "vm,7,b"], false),
+        (["vm:7:a", "vm:8:b"], true),
+        (["a", "b"], true),
+    ] {
+        let fixture = Fixture::new();
+        let [own, _beside] = ids.map(|id| {
+            let stream = fixture.worker_streams.open(StreamSpec {
+                hub: HUB,
+                worker_id: Some(id.to_owned()),
+                limits: [1; 3],
+                filters: None,
+                capabilities: Capabilities::default(),
+            });
+            stream.came_on(1);
+            stream
+        });
+        own.close();
+        assert_eq!(own.shares_connection(), is_proxy, "{ids:?}");
+    }
+}
+
+#[test]
 fn a_turn_is_handed_out_again_at_once() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
