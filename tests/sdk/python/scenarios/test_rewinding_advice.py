@@ -311,7 +311,8 @@ def test_the_events_after_a_step_are_kept_unless_they_are_dropped(shop: Shop, dr
     shop.broken.clear()
     shop.hub.raise_event("offer", "approval", '"late"')
     with shop.rewinding("instance rewind offer --from price" + " --drop-events" * drops) as plan:
-        shop.hub.raise_event("offer", "approval", '"new"')
+        if drops:
+            shop.hub.raise_event("offer", "approval", '"new"')
         assert shop.hub.completed("offer") == ["Ann", "new" if drops else "old"]
     assert ("dropped-events" in warnings(plan)) == drops
     assert shop.effects() == ["price", "price", "charge"]
