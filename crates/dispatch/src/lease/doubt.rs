@@ -13,14 +13,8 @@ use parking_lot::Mutex;
 use super::Lease;
 use crate::{RECONNECT_MAX, WorkKind};
 
-/// Number of recorded runs from which their longest one is trusted.
-const RUNS_MIN: u32 = 10;
-
 /// How many times longer than the longest recorded run an item in doubt may take.
 const MARGIN: u32 = 4;
-
-/// All runs of this length are recorded. Of the shorter ones, only a sample is.
-const LONG: Duration = Duration::from_secs(5);
 
 /// Maximum number of names whose runs are recorded.
 const NAMES_MAX: usize = 4_096;
@@ -46,6 +40,15 @@ pub struct Runs {
     pub longest: Duration,
 }
 
+impl Runs {
+    /// Returns how long another run may plausibly take, up to `max`. A few runs prove little, so each one only halves the limit.
+    fn limit(self, max: Duration) -> Duration {
+        let unproven = max / 2_u32.saturating_pow(self.count);
+        let proven = self.longest.saturating_mul(MARGIN).max(RECONNECT_MAX);
+        proven.max(unproven).min(max)
+    }
+}
+
 /// The runs that the leaders on this node have seen. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct RunTimes(Arc<Mutex<BTreeMap<RunName, Runs>>>);
@@ -67,20 +70,15 @@ impl RunTimes {
         self.0.lock().clone()
     }
 
-    /// Records the run of an activity or a batch, if it is long or in the sample.
+    /// Records the run of an activity or a batch.
     pub(super) fn record(&self, lease: &Lease, longest: Duration) {
-        // The upper bits of a fingerprint are a hash, so this samples one run in 64.
-        if longest >= LONG || lease.id.nonce >> 58 == 0 {
-            // The run under a lease of an earlier leader has taken longer than this leader knows.
-            let count = lease.delivery.waited.is_some().into();
-            self.add(lease.run_name(), Runs { count, longest });
-        }
+        // The run under a lease of an earlier leader has taken longer than this leader knows.
+        let count = lease.delivery.waited.is_some().into();
+        self.add(lease.run_name(), Runs { count, longest });
     }
 
-    /// Returns how long an item with this name may plausibly take; `None` if too few runs are known.
-    fn plausible(&self, name: &RunName) -> Option<Duration> {
-        let runs = self.0.lock().get(name).copied()?;
-        (runs.count >= RUNS_MIN).then(|| runs.longest.saturating_mul(MARGIN).max(RECONNECT_MAX))
+    fn of(&self, name: &RunName) -> Runs {
+        self.0.lock().get(name).copied().unwrap_or_default()
     }
 }
 
@@ -94,10 +92,7 @@ impl Lease {
     /// name would limit its doubt.
     pub(crate) fn record_unfinished_run(&self, now: Timestamp) {
         let longest = now.since(self.since);
-        if let Some(stream) = self
-            .stream()
-            .filter(|_| self.has_effects() && longest >= LONG)
-        {
+        if let Some(stream) = self.stream().filter(|_| self.has_effects()) {
             stream
                 .run_times
                 .add(self.run_name(), Runs { count: 0, longest });
@@ -109,8 +104,7 @@ impl Lease {
         let (Some(doubt), Some(stream)) = (&self.doubt, self.stream()) else {
             return false;
         };
-        let plausible = stream.run_times.plausible(&self.run_name());
-        let max = plausible.map_or(doubt.max, |it| it.min(doubt.max));
-        self.is_running() && now.since(doubt.since) >= max
+        let limit = stream.run_times.of(&self.run_name()).limit(doubt.max);
+        self.is_running() && now.since(doubt.since) >= limit
     }
 }

@@ -174,16 +174,26 @@ fn a_returned_lease_stays_in_doubt_under_the_next_leader_and_ends_without_a_conf
 }
 
 #[test]
-fn a_doubt_ends_sooner_if_enough_runs_of_the_activity_were_short() {
-    let minute = Duration::from_secs(60);
-    for (count, ends) in [(9, false), (10, true)] {
+fn each_recorded_run_halves_a_doubt_down_to_four_times_the_longest_run() {
+    let second = Duration::from_secs(1);
+    // The number of runs, the longest one, and the limit, both in seconds.
+    let cases = [
+        (1, 0, 1_800),
+        (4, 0, 225),
+        (5, 0, 120),
+        (u32::MAX, 0, 120),
+        (10, 60, 240),
+        (10, 1_000, 3_600),
+    ];
+    for (count, longest, limit) in cases {
         let mut fixture = Fixture::new();
         let (_, stream) = fixture.return_to_new_stream();
-        let (name, longest) = ((HUB, WorkKind::Activity, "X".into()), minute);
+        let (name, longest) = ((HUB, WorkKind::Activity, "X".into()), longest * second);
         let run_times = fixture.worker_streams.run_times();
         run_times.add(name, Runs { count, longest });
-        assert!(!fixture.loses_item_after(3 * minute, &stream));
-        assert_eq!(fixture.loses_item_after(minute, &stream), ends, "{count}");
+        let is_early = fixture.loses_item_after((limit - 1) * second, &stream);
+        assert!(!is_early, "{count} runs");
+        assert!(fixture.loses_item_after(second, &stream), "{count} runs");
     }
 }
 
@@ -232,20 +242,17 @@ fn a_returned_lease_moves_to_another_nameless_stream_only_when_its_node_stops() 
 }
 
 #[test]
-fn a_long_run_is_recorded() {
+fn short_and_long_runs_are_recorded() {
     let mut fixture = Fixture::new();
     let stream = fixture.stream(10, None);
-    let lease = fixture.lease_activity("a", &stream);
-    fixture.loses_item_after(HOUR, &stream);
-    fixture.finish(lease);
+    for (instance, time) in [("a", Duration::ZERO), ("b", HOUR), ("c", Duration::ZERO)] {
+        let lease = fixture.lease_activity(instance, &stream);
+        fixture.loses_item_after(time, &stream);
+        fixture.finish(lease);
+    }
     let runs = Vec::from_iter(fixture.worker_streams.run_times().all().into_values());
-    assert_eq!(
-        runs,
-        [Runs {
-            count: 1,
-            longest: HOUR
-        }]
-    );
+    let (count, longest) = (3, HOUR);
+    assert_eq!(runs, [Runs { count, longest }]);
 }
 
 #[test]

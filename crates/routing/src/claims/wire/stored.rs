@@ -10,7 +10,7 @@ use prost::Message;
 use super::leased::{reconnecting_from_wire, reconnecting_to_wire};
 use super::{Malformed, kind_of};
 
-/// Returns the leases that wait for workers after this node has stopped; `None` if there are none.
+/// Returns the leases that wait for workers after this node has stopped, and the recorded runs; `None` if there are neither.
 #[must_use]
 pub fn encode_stored_leases(streams: &WorkerStreams) -> Option<Vec<u8>> {
     let leases = reconnecting_to_wire(&streams.leases_at_stop());
@@ -23,7 +23,7 @@ pub fn encode_stored_leases(streams: &WorkerStreams) -> Option<Vec<u8>> {
         longest_millis: u64::try_from(runs.longest.as_millis()).unwrap_or(u64::MAX),
     });
     let runs = runs.collect();
-    (!leases.is_empty()).then(|| proto::StoredLeases { leases, runs }.encode_to_vec())
+    Some(proto::StoredLeases { leases, runs }.encode_to_vec()).filter(|it| !it.is_empty())
 }
 
 /// Keeps stored leases for their workers. The time during which the node was down does not count.
