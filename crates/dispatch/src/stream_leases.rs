@@ -31,7 +31,7 @@ pub struct StreamLease {
     pub id: LeaseId,
     /// The worker that has the item.
     pub holder: LeaseHolder,
-    /// How long the lease may still last, if its worker may have dropped the result while a node was down.
+    /// How long the lease may still last, if its worker may have dropped the item or its result.
     pub doubt_max: Option<Duration>,
 }
 
@@ -277,6 +277,11 @@ impl StreamLeases {
     pub(crate) fn has_of_stream(&self, stream: u64) -> bool {
         let of_stream = LeaseHolder::Stream(stream);
         self.0.lock().held.values().any(|it| it.holder == of_stream)
+    }
+
+    /// Returns those that a stream holds, oldest first.
+    pub(crate) fn of_stream(&self, stream: u64) -> Vec<StreamLease> {
+        self.matching(|it| it.holder == LeaseHolder::Stream(stream))
     }
 
     /// Returns the lease with this number, unless it has ended.

@@ -177,8 +177,8 @@ impl Client {
         self.report(leader, partition, leases).await;
     }
 
-    /// Reports the leases that have returned to a stream to all nodes, because it is not known here which of them lead.
-    pub(crate) fn report_returned(&self, stream: Arc<StreamState>, leases: Vec<StreamLease>) {
+    /// Reports a stream's leases in doubt to all nodes, because it is not known here which of them lead.
+    pub(crate) fn report_in_doubt(&self, stream: Arc<StreamState>, leases: Vec<StreamLease>) {
         // Until the leaders count them, so that the stream does not fill their slots with other items.
         for lease in &leases {
             stream.take_slot(lease.kind());

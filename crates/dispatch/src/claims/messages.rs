@@ -183,7 +183,7 @@ pub struct Leased {
 }
 
 impl Leased {
-    /// Stands for all partitions that the receiver leads. The leases have returned to a worker, and their leaders are not known.
+    /// Stands for all partitions that the receiver leads. The leases are in doubt, and their leaders are not known.
     pub const ANY_PARTITION: PartitionId = PartitionId(u16::MAX);
 }
 

@@ -127,6 +127,10 @@ impl Dispatcher {
             None => true,
         };
         if !has_moved {
+            let held = self.leases.by_number(number);
+            if held.is_some_and(|it| it.may_be_in_transit(self.now)) {
+                self.note_doubt(lease);
+            }
             return Takeover::Declined;
         }
         self.leases.reconnect(number, stream);
@@ -197,7 +201,7 @@ impl Dispatcher {
         }
     }
 
-    /// Takes back the items of workers that have not reconnected in time, or have probably dropped the result before they did.
+    /// Takes back the items of workers that have not reconnected in time, or have probably dropped them.
     pub fn take_back_reconnecting(&mut self) {
         let now = Instant::now();
         let over = self.leases.numbers(|it| {
@@ -215,7 +219,7 @@ impl Dispatcher {
                 hub = lease.item.key().hub.0,
                 instance = %lease.item.key().id,
                 name = %lease.class.name,
-                "a work item is offered again, because its worker has probably lost the result while a node restarted"
+                "a work item is offered again, because its worker has probably lost it while a node restarted or the worker stopped"
             );
             self.abandon(lease.id, false);
         }

@@ -1,7 +1,7 @@
-//! Leases that have returned to their worker after a node has stopped.
+//! Leases that have returned to their worker after a node has stopped, or that began just before the worker closed its stream.
 //!
-//! Most SDKs drop a result that they cannot send, and no SDK reports which items it is running. So such a lease is *in doubt*: its
-//! worker may still run the item, or may never respond. It ends once the item has taken implausibly long.
+//! Most SDKs drop a result that they cannot send, and an item that arrives while they stop. No SDK reports which items it is running. So
+//! such a lease is *in doubt*: its worker may still run the item, or may never respond. It ends once the item has taken implausibly long.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +15,9 @@ use crate::{RECONNECT_MAX, WorkKind};
 
 /// How many times longer than the longest recorded run an item in doubt may take.
 const MARGIN: u32 = 4;
+
+/// How long an item may take from its leader to the SDK's queue of work.
+const TRANSIT_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum number of names whose runs are recorded.
 const NAMES_MAX: usize = 4_096;
@@ -99,7 +102,12 @@ impl Lease {
         }
     }
 
-    /// Returns whether it has been in doubt for so long that its worker has probably dropped the result.
+    /// Returns whether this leader has handed out its item so recently that the worker may not have accepted it yet.
+    pub(crate) fn may_be_in_transit(&self, now: Timestamp) -> bool {
+        self.delivery.waited.is_some() && now.since(self.since) <= TRANSIT_MAX
+    }
+
+    /// Returns whether it has been in doubt for so long that its worker has probably dropped the item or its result.
     pub(crate) fn has_outlasted_doubt(&self, now: Timestamp) -> bool {
         let (Some(doubt), Some(stream)) = (&self.doubt, self.stream()) else {
             return false;

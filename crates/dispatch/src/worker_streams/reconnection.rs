@@ -26,6 +26,9 @@ const NAMED_DOUBT_MAX: Duration = Duration::from_secs(60 * 60);
 /// The same for a worker that sends no earlier results once it has reconnected. A result that it has sent meanwhile may still be on its way.
 const IDLE_DOUBT_MAX: Duration = Duration::from_secs(5);
 
+/// The same for an item that was on its way when its worker closed the stream. The end of the connection usually comes first.
+const CLOSED_DOUBT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
 /// When an SDK opens a new stream after its stream has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reconnects {
@@ -193,7 +196,28 @@ impl WorkerStreams {
                 partition.stream_lost(state.id);
             }
         } else if let Some(client) = self.client().filter(|_| !leases.is_empty()) {
-            client.report_returned(state.clone(), leases);
+            client.report_in_doubt(state.clone(), leases);
+        }
+    }
+
+    /// Reports the leases of a stream that its worker has closed. Their leaders doubt those that began a moment ago.
+    pub(super) fn doubt_last_items(&self, state: &Arc<StreamState>) {
+        let doubted = |leases: Vec<StreamLease>| {
+            let undoubted = leases.into_iter().filter(|it| it.doubt_max.is_none());
+            Vec::from_iter(undoubted.map(|lease| StreamLease {
+                doubt_max: Some(CLOSED_DOUBT_MAX),
+                ..lease
+            }))
+        };
+        for partition in self.partitions().iter() {
+            let leases = partition.read(|it| it.leases.held_by(state.id));
+            for lease in doubted(leases.unwrap_or_default()) {
+                partition.take_over(&lease, Some(state));
+            }
+        }
+        let elsewhere = doubted(self.0.leases.of_stream(state.id));
+        if let Some(client) = self.client().filter(|_| !elsewhere.is_empty()) {
+            client.report_in_doubt(state.clone(), elsewhere);
         }
     }
 

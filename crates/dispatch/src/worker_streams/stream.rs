@@ -90,6 +90,9 @@ impl WorkerStream {
         self.state.is_closed.store(true, Ordering::SeqCst);
         self.worker_streams
             .drain_streams(self.state.spec.hub, |it| it.id == self.state.id);
+        if !self.worker_streams.is_draining() {
+            self.worker_streams.doubt_last_items(&self.state);
+        }
     }
 
     /// Returns whether the worker has closed the stream and may still complete items that have effects. The task that has

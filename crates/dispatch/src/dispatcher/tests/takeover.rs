@@ -218,6 +218,22 @@ fn a_doubt_lasts_longer_for_an_activity_that_has_outlasted_the_recorded_runs() {
 }
 
 #[test]
+fn a_closed_stream_loses_only_an_item_that_it_got_a_moment_before() {
+    for (seconds, ends) in [(1, true), (3, false)] {
+        let mut fixture = Fixture::new();
+        let stream = fixture.stream(10, None);
+        fixture.lease_activity("a", &stream);
+        fixture.loses_item_after(Duration::from_secs(seconds), &stream);
+        let lease = StreamLease {
+            doubt_max: Some(HOUR),
+            ..fixture.dispatcher.leases.held_by(stream.state.id).remove(0)
+        };
+        assert_eq!(fixture.take_over(&lease, Some(&stream)), Takeover::Declined);
+        assert_eq!(fixture.loses_item_after(HOUR, &stream), ends, "{seconds}");
+    }
+}
+
+#[test]
 fn a_lease_in_doubt_occupies_no_slot_after_its_end() {
     let mut fixture = Fixture::new();
     let (_, stream) = fixture.return_to_new_stream();

@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use longhaul_dispatch::claims::LeasesRequest;
-use longhaul_dispatch::{RECONNECT_MAX, Reconnects, UNSEEN_MAX, WorkerIdentity};
+use longhaul_dispatch::{RECONNECT_MAX, Reconnects, Runs, UNSEEN_MAX, WorkKind, WorkerIdentity};
 
 use super::*;
 use crate::testing::{BYSTANDER, Cluster, NoCompletions, REPLICAS, done, partition_of};
@@ -317,6 +317,32 @@ async fn a_worker_that_is_shutting_down_keeps_its_activity_while_leaders_change(
             assert!(!shutting_down.is_finished(), "{node}");
         }
         leased.respond().await;
+        until(|| shutting_down.is_finished()).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_activity_that_a_stopping_worker_has_dropped_moves_before_the_worker_exits() {
+    for is_at_leader in [false, true] {
+        let mut leased = Leased::start().await;
+        let leader = leased.cluster.leader(partition_of("a")).await;
+        let router = leased.cluster.router(leader);
+        let (count, longest) = (100, Duration::ZERO);
+        let run_times = router.worker_streams().run_times();
+        run_times.add(
+            (HUB, WorkKind::Activity, "X".into()),
+            Runs { count, longest },
+        );
+        if is_at_leader {
+            drop(std::mem::replace(&mut leased.stream, open(router)));
+            next(&mut leased.stream).await;
+        }
+        let mut other = open(router);
+        let shutting_down = tokio::spawn(shut_down(leased.stream));
+        let waits = timeout(RECONNECT_MAX.mul_f32(0.9), other.next()).await;
+        assert!(waits.is_err(), "{is_at_leader}");
+        let moves = timeout(RECONNECT_MAX / 2, other.next()).await;
+        assert!(moves.is_ok(), "{is_at_leader}");
         until(|| shutting_down.is_finished()).await;
     }
 }
