@@ -116,12 +116,15 @@ def test_a_changed_input_fails_the_build(stage: Stage, steps: str, code: int):
 
 def test_a_changed_field_is_named_but_a_key_from_the_data_is_not(tmp_path: Path):
     with staged(tmp_path) as stage:
-        with stage.deployed(PYTHON, {"Order": "keyed:1 event:go"}):
-            for instance in ORDERS[:2]:
-                stage.start("Order", instance)
+        old, new = ({"Order": f"keyed:{it} event:go", "Globex": f"tenant:{it} event:go"} for it in (1, 2))
+        with stage.deployed(PYTHON, old):
+            # The input of an instance is the name of its orchestration.
+            for name, instance in zip(["Order", "Order", "Globex"], ORDERS):
+                stage.start(name, instance)
                 stage.settle(instance)
-        found = report(10, stage.endpoint, program=PYTHON, plan={"Order": "keyed:2 event:go"})
-        assert [it["details"] for it in found["items"]] == [
+        found = report(10, stage.endpoint, program=PYTHON, plan=new)
+        assert sorted(it["details"] for it in found["items"]) == [
+            ["input of `Ship` changed (add --show-data to see all keys and the values)"],
             ["input of `Ship` changed in size, * (add --show-data to see all keys and the values)"]]
 
 

@@ -2,10 +2,13 @@
 //!
 //! JSON does not tell the name of a field from the key of a map, such as a customer's name, and code can derive a key
 //! from data beyond recognition. But an orchestration is deterministic, so all its data comes from its history. A key is
-//! therefore named by default only if the code also produces it from a history with other data, which a [`Search`] finds.
-//! The key must also have changed in every affected instance, because the program may know some data, such as its tenants.
+//! therefore named by default only if the code writes it by itself: it must also come from a history with other data, which
+//! a [`Search`] finds, and [`Masked`] rules out that it comes from the words that had to stay. The key must also have changed
+//! in every affected instance.
 
+mod entries;
 mod mask;
+mod masked;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -15,7 +18,7 @@ use std::collections::BTreeSet;
 use longhaul_types::excerpt;
 use serde_json::Value;
 
-use self::search::Masked;
+use self::masked::Masked;
 pub(crate) use self::search::Search;
 use crate::history::History;
 use crate::verdict::Reply;
@@ -116,37 +119,8 @@ impl ChangedInput {
         let Some(masked) = &self.masked else {
             return String::new();
         };
-        // The values of the masked input at the path so far.
-        let mut values = vec![&masked.input];
-        let mut named = Vec::new();
-        for segment in segments {
-            let objects = values.iter().filter_map(|it| it.as_object());
-            let (is_named, below) = match segment {
-                Segment::Element => (
-                    true,
-                    values
-                        .iter()
-                        .filter_map(|it| it.as_array())
-                        .flatten()
-                        .collect(),
-                ),
-                Segment::Key(key) => {
-                    let fields = Vec::from_iter(objects.clone().filter_map(|it| it.get(key)));
-                    let is_field = self.shared_keys.contains(key) && looks_like_name(key);
-                    match is_field && !fields.is_empty() && !masked.may_be_data(key) {
-                        true => (true, fields),
-                        false => (false, objects.flat_map(|it| it.values()).collect()),
-                    }
-                }
-            };
-            values = below;
-            named.push(if is_named {
-                segment.clone()
-            } else {
-                Segment::Key(HIDDEN_KEY.to_owned())
-            });
-        }
-        path(&named)
+        let is_field = |key: &str| self.shared_keys.contains(key) && looks_like_name(key);
+        path(&masked.path(segments, is_field))
     }
 
     fn described(&self, shown: impl Fn(&[Segment]) -> String) -> String {

@@ -77,6 +77,10 @@ def orchestrator(own_name, steps):
                     # Like shared defaults that are updated by mistake, this keeps the data of earlier turns.
                     defaults.update({"size": name, given[::-1]: name})
                     yield ctx.call_activity("Ship", input=dict(defaults))
+                case "tenant":
+                    if given not in {"Acme", "Globex"}:
+                        raise ValueError("an unknown tenant")
+                    yield ctx.call_activity("Ship", input={given[::-1]: name})
                 case "throw":
                     raise ValueError("a bug")
                 case "hang":

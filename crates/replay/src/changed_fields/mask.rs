@@ -10,7 +10,7 @@ const SHORT_NUMBER_DIGITS: usize = 2;
 const RANGES: [RangeInclusive<u8>; 7] =
     [1..=9, 10..=12, 13..=23, 24..=28, 29..=31, 32..=59, 60..=99];
 /// Maximum depth of JSON within JSON strings that is parsed. Each level doubles the backslashes when it is written again.
-const NESTING_MAX: u8 = 3;
+pub(super) const NESTING_MAX: u8 = 3;
 
 /// The place of a word in a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,15 +5,20 @@
 //! itself knows it, as it knows the fields that it reads and the statuses that it compares. Otherwise the search has no
 //! result.
 //!
+//! A key that had to stay can still be data, such as a tenant in a map. So the last trials add an entry next to each such
+//! key, and remove the key. The keys of a record do not depend on that, unlike those that the code takes from a map.
+//!
 //! The trials show real data to the program, which may keep it in a global variable. So the result comes from one more
 //! turn, in a program that has been started again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::entries::{Edit, map_objects};
 use super::looks_like_name;
 use super::mask::{Place, is_short_number, map_words, substitute};
+use super::masked::Masked;
 use crate::history::{History, Step, Text};
 use crate::verdict::Reply;
 
@@ -36,27 +41,13 @@ pub(crate) struct Search {
     plausible: BTreeSet<String>,
     /// The words whose substitutes the code has accepted.
     replaced: BTreeSet<String>,
+    /// The result of [`Search::find_kept_keys`], once all words have been tried.
+    kept_keys: Option<BTreeMap<String, bool>>,
+    /// The distinct inputs from the trials that edit objects.
+    variants: Vec<Value>,
     /// The remaining trials, with the next one last.
     trials: Vec<Trial>,
     trials_left: usize,
-}
-
-/// The input that a step gets without the data of its instance.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Masked {
-    pub(super) input: Value,
-    /// The values that had to stay.
-    kept: BTreeSet<String>,
-    substitutes: BTreeSet<String>,
-}
-
-impl Masked {
-    /// Returns whether a key of the input may have been taken from the history that the code was given.
-    pub(super) fn may_be_data(&self, key: &str) -> bool {
-        let key = key.to_lowercase();
-        self.kept.iter().any(|it| key.contains(it))
-            || key.split('_').any(|it| self.substitutes.contains(it))
-    }
 }
 
 #[derive(Debug)]
@@ -64,6 +55,8 @@ enum Trial {
     Replace(BTreeSet<String>),
     /// Changes only one letter. Code that accepts this depends on the word in some other way, such as by its hash.
     Misspell(String, u8),
+    /// Changes the objects that have this key.
+    Edit(String, Edit),
 }
 
 impl Search {
@@ -95,6 +88,8 @@ impl Search {
             values,
             plausible,
             replaced: BTreeSet::new(),
+            kept_keys: None,
+            variants: Vec::new(),
             trials: trials.collect(),
             trials_left: TRIALS_MAX,
         }
@@ -116,14 +111,20 @@ impl Search {
     pub(super) fn finish(self, reply: &Reply) -> Option<Masked> {
         Some(Masked {
             input: self.step_input(reply).filter(|_| self.trials.is_empty())?,
-            kept: &self.values - &self.replaced,
+            kept_values: &self.values - &self.replaced,
             substitutes: self.replaced.iter().map(|it| substitute(it)).collect(),
+            kept_keys: self.kept_keys?.into_keys().collect(),
+            variants: self.variants,
         })
     }
 
     fn history_of(&self, trial: &Trial) -> History {
         self.history.map_received(&mut |text, _| {
-            map_words(text, &mut |word, _| match (trial, word.to_lowercase()) {
+            let text = match trial {
+                Trial::Edit(key, edit) => edit.apply(text, key),
+                _ => text.to_owned(),
+            };
+            map_words(&text, &mut |word, _| match (trial, word.to_lowercase()) {
                 (_, it) if self.replaced.contains(&it) => substitute(word),
                 (Trial::Replace(words), it) if words.contains(&it) => substitute(word),
                 (Trial::Misspell(target, way), it) if *target == it => misspelled(word, *way),
@@ -135,12 +136,60 @@ impl Search {
     /// Takes the reply to the bare form of [`Search::next_trial`].
     pub(crate) fn observe(&mut self, reply: &Reply) {
         self.trials_left -= 1;
-        match (self.trials.pop(), self.step_input(reply).is_some()) {
-            (Some(Trial::Replace(mut words)), true) => self.replaced.append(&mut words),
-            (Some(Trial::Replace(words)), false) => self.narrow(words),
-            (Some(trial @ Trial::Misspell(..)), true) => self.give_up(trial),
-            (Some(Trial::Misspell(..)), false) | (None, _) => {}
+        match (self.trials.pop(), self.step_input(reply)) {
+            (Some(Trial::Replace(mut words)), Some(_)) => self.replaced.append(&mut words),
+            (Some(Trial::Replace(words)), None) => self.narrow(words),
+            (Some(trial @ Trial::Misspell(..)), Some(_)) => self.give_up(trial),
+            (Some(Trial::Edit(..)), Some(input)) if !self.variants.contains(&input) => {
+                self.variants.push(input);
+            }
+            (Some(Trial::Edit(key, edit @ Edit::Add(_))), None) if !self.is_record(&key, reply) => {
+                self.give_up(Trial::Edit(key, edit));
+            }
+            _ => {}
         }
+        if self.trials.is_empty() && self.kept_keys.is_none() {
+            let kept_keys = self.find_kept_keys();
+            for key in kept_keys.keys() {
+                self.trials
+                    .extend(Edit::ALL.map(|it| Trial::Edit(key.clone(), it)));
+            }
+            self.kept_keys = Some(kept_keys);
+        }
+    }
+
+    /// Returns the received keys with a word that had to stay, and for each whether that holds for all keys next to it.
+    fn find_kept_keys(&self) -> BTreeMap<String, bool> {
+        let is_kept = |key: &str| {
+            let mut words = key.split(|it: char| !it.is_alphanumeric());
+            words.any(|it| !it.is_empty() && !self.replaced.contains(&it.to_lowercase()))
+        };
+        let mut kept_keys: BTreeMap<String, bool> = BTreeMap::new();
+        self.history.map_received(&mut |text, _| {
+            map_objects(text, &mut |object| {
+                let kept = Vec::from_iter(object.keys().filter(|it| is_kept(it.as_str())).cloned());
+                let has_all = kept.len() == object.len();
+                for key in kept {
+                    *kept_keys.entry(key).or_insert(true) &= has_all;
+                }
+            })
+        });
+        kept_keys
+    }
+
+    /// Returns whether a strict deserializer explains the rejection of an entry next to this key. It knows all fields of its
+    /// record, and fails rather than making another call, as a loop over a map would.
+    fn is_record(&self, key: &str, reply: &Reply) -> bool {
+        let knows_all = self.kept_keys.as_ref().and_then(|it| it.get(key)) == Some(&true);
+        let Reply::Actions(actions) = reply else {
+            return knows_all;
+        };
+        let asked = Step::asked(actions);
+        knows_all
+            && !matches!(
+                asked.get(&self.id),
+                Some(Step::Activity(_) | Step::Child(_))
+            )
     }
 
     fn step_input(&self, reply: &Reply) -> Option<Value> {

@@ -81,24 +81,120 @@ fn a_field_is_named_below_a_key_of_a_map() {
 }
 
 #[test]
-fn a_field_is_named_behind_a_comparison_with_a_status() {
-    let order = json!({ "status": "Approved", "customer": "zebrafish" });
-    let fields = named(&order, &json!({ "size": 1 }), |it| {
-        let customer = reversed(&it["customer"])?;
-        (it["status"] == "Approved").then(|| json!({ "size": 2, customer: true }))
+fn only_received_fields_are_named_behind_a_comparison_with_a_status() {
+    let order = json!({ "status": "Approved", "amount": 5 });
+    let fields = named(&order, &json!({ "amount": 5, "size": 1 }), |it| {
+        let amount = it["amount"].as_u64()? * 2;
+        (it["status"] == "Approved").then(|| json!({ "amount": amount, "size": 2 }))
     });
-    assert_eq!(fields, "size, *");
+    assert_eq!(fields, "amount, *");
 }
 
 #[test]
-fn a_received_field_is_named_only_if_the_code_knows_it() {
+fn a_key_that_is_derived_from_a_known_value_is_hidden() {
+    let order = json!({ "tenant": "globex", "amount": 5 });
+    // An encoding of the tenant, and a name that it selects.
+    for key in ["xebolg", "Springfield"] {
+        let fields = named(&order, &json!({ "amount": 5 }), |it| {
+            let amount = it["amount"].as_u64()? * 2;
+            (it["tenant"] == "globex").then(|| json!({ "amount": amount, key: true }))
+        });
+        assert_eq!(fields, "amount, *", "{key}");
+    }
+}
+
+#[test]
+fn fields_that_the_code_reads_and_writes_are_named() {
+    let order = json!({ "amount": 5, "page": { "size": 3 }, "items": [{ "card": "4111" }] });
+    let input = |it: &Value, factor: u64| {
+        let card = it["items"][0]["card"].as_str()?;
+        Some(json!({
+            "amount": it["amount"].as_u64()? * factor,
+            "page": { "size": it["page"]["size"].as_u64()? * factor },
+            "items": [{ "card": format!("{card}-{factor}") }],
+        }))
+    };
+    let old = input(&order, 1).expect("an input");
+    let fields = named(&order, &old, |it| {
+        let mut new = input(it, 2)?;
+        new["currency"] = json!("EUR");
+        Some(new)
+    });
+    assert_eq!(fields, "amount, currency, items[].card, page.size");
+}
+
+#[test]
+fn the_fields_of_a_copied_object_are_hidden() {
     let order = json!({ "currency": "EUR", "zebrafish": "EUR" });
     let fields = named(&order, &order, |it| {
         it.get("currency")?;
         let fields = it.as_object()?.keys().map(|it| (it.clone(), json!("eur")));
         Some(fields.collect())
     });
-    assert_eq!(fields, "currency, *");
+    assert_eq!(fields, "");
+}
+
+#[test]
+fn a_known_key_of_a_map_is_hidden() {
+    type PassOn = fn(Vec<String>, u32) -> Value;
+    fn map(keys: impl IntoIterator<Item = String>, limit: u32) -> Value {
+        keys.into_iter().map(|it| (it, limit)).collect()
+    }
+    #[rustfmt::skip]
+    let cases: [(PassOn, &str); 6] = [
+        (map, "by.*"),
+        (|keys, limit| map(keys.iter().map(|it| it.to_uppercase()), limit), "by.*"),
+        (|keys, limit| map(keys.iter().filter_map(|it| reversed(&json!(it))), limit), "by.*"),
+        (|keys, limit| map(keys.into_iter().min(), limit), "by.*"),
+        (|keys, limit| map(keys.into_iter().max(), limit), "by.*"),
+        (|keys, limit| keys.into_iter().map(|it| map([it], limit)).collect(), "by[].*"),
+    ];
+    let limits = json!({ "globex": 5 });
+    for received in [limits.clone(), json!(limits.to_string())] {
+        for (pass_on, expected) in cases {
+            let input = |it: &Value, limit: u32| {
+                let limits: Value = match it.as_str() {
+                    Some(text) => serde_json::from_str(text).ok()?,
+                    None => it.clone(),
+                };
+                limits.get("globex")?;
+                let keys = Vec::from_iter(limits.as_object()?.keys().cloned());
+                Some(json!({ "by": pass_on(keys, limit) }))
+            };
+            let old = input(&received, 1).expect("an input");
+            assert_eq!(named(&received, &old, |it| input(it, 2)), expected);
+        }
+    }
+}
+
+/// Returns the object with doubled values, unless it has a key that is not known.
+fn doubled(object: &Value, known: &[&str]) -> Option<Value> {
+    let entries = object.as_object()?.iter().map(|(key, it)| {
+        let value = it.as_u64()? * 2;
+        known.contains(&key.as_str()).then(|| (key.clone(), value))
+    });
+    entries.collect()
+}
+
+#[test]
+fn a_strict_record_is_named_but_a_validated_map_in_it_is_not() {
+    let order = json!({ "amount": 5, "limits": { "globex": 5, "initech": 5 } });
+    let fields = named(&order, &order, |it| {
+        let amount = it["amount"].as_u64()? * 2;
+        let limits = doubled(&it["limits"], &["globex", "initech"])?;
+        (it.as_object()?.len() == 2).then(|| json!({ "amount": amount, "limits": limits }))
+    });
+    assert_eq!(fields, "amount, limits.*");
+}
+
+#[test]
+fn nothing_is_named_if_the_code_rejects_a_further_entry_of_a_map() {
+    let shares = json!({ "globex": 5, "zebrafish": 5 });
+    let fields = named(&shares, &json!({}), |it| {
+        it.get("globex")?;
+        (it.as_object()?.len() == 2).then(|| it.clone())
+    });
+    assert_eq!(fields, "");
 }
 
 #[test]
@@ -167,13 +263,13 @@ fn data_in_the_name_of_an_event_is_masked_too() {
 
 #[test]
 fn a_key_is_hidden_if_it_contains_a_value_that_had_to_stay() {
-    for (received, key) in [
-        (json!("Globex"), "globex"),
-        (json!(47), "age_47"),
-        (json!(["john", "smith"]), "johnsmith"),
+    for (received, key, expected) in [
+        (json!("Globex"), "globex", ""),
+        (json!(47), "age_47", "size, *"),
+        (json!(["john", "smith"]), "johnsmith", ""),
     ] {
         let code = |it: &Value| (*it == received).then(|| json!({ "size": 2, key: true }));
-        assert_eq!(named(&received, &json!({ "size": 1 }), code), "size, *");
+        assert_eq!(named(&received, &json!({ "size": 1 }), code), expected);
     }
 }
 
