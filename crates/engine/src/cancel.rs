@@ -71,13 +71,15 @@ pub enum Phase {
     CleaningUp,
     /// The orchestrator has not reacted, and has no further turns.
     Ignored,
-    /// The orchestrator may be compensating, so it has only got the event.
+    /// The orchestrator may be compensating, so it keeps running. It gets the event once it has no open call.
     Deferred,
     /// The instance has finished. Only views have this phase.
     Finished,
 }
 
 /// Whether the leader looks for retries of canceled calls. Source: the Go SDK retries failures that are marked as not retriable.
+///
+/// While a deferred cancellation holds back its event, the leader looks after every turn, for open calls and their retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryWatch {
     /// It does not.
@@ -150,7 +152,7 @@ pub enum Step {
         /// The action IDs of backoff timers. They fire now, and the turn has no other message.
         timers: Vec<i32>,
     },
-    /// Only sends the event.
+    /// Lets the instance keep running, and holds back the event.
     Defer,
     /// Sends the event, and replaces the results in the inbox by failures.
     Deliver {
@@ -163,7 +165,7 @@ pub enum Step {
     Proceed {
         /// The action IDs of the backoff timers that fire now.
         timers: Vec<i32>,
-        /// Whether further retries may follow.
+        /// Whether the leader looks again after a later turn. If not, a deferred cancellation sends its event.
         watches: bool,
     },
 }
@@ -223,11 +225,8 @@ impl Instance {
                 let has_only_timers = is_idle && self.inbox.is_empty() && !self.timers.is_empty();
                 cancellation.is_undecided() || (cancellation.has_failed_calls && has_only_timers)
             }
-            Phase::Postponed
-            | Phase::Delivered
-            | Phase::Ignored
-            | Phase::Deferred
-            | Phase::Finished => false,
+            Phase::Deferred => is_live && cancellation.is_undecided(),
+            Phase::Postponed | Phase::Delivered | Phase::Ignored | Phase::Finished => false,
         }
     }
 

@@ -198,8 +198,8 @@ fn effect(plan: &Plan, force: bool) -> (CancelEffect, Phrase) {
         Outlook::Deferred { failed } => (
             CancelEffect::Deferred,
             phrase!(
-                "Its code caught a failure of {failed} and may be compensating for it, so it only receives the event {event} and \
-                 keeps running. Forcing the cancellation fails its calls anyway.",
+                "Its code caught a failure of {failed} and may be compensating for it, so it keeps running. It receives the \
+                 event {event} once it is waiting only for timers and events. Forcing the cancellation fails its calls anyway.",
                 failed = Phrase::name(failed),
                 event = cancel::EVENT
             ),

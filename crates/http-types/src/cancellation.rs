@@ -54,7 +54,7 @@ pub enum CancelEffect {
     /// It waits only for timers and events, which cannot fail. Unless its code listens for the event `longhaul.cancel`, it stops
     /// without cleaning up, and needs attention.
     NeedsListener,
-    /// Its code may be compensating for an earlier failure, so it only receives the event. Use `force` to fail its calls anyway.
+    /// Its code may be compensating for an earlier failure, so it keeps running. Use `force` to fail its calls anyway.
     Deferred,
     /// It has finished, so only the activities and sub-orchestrations that it has left are canceled. Its status stays the same.
     StopsLeftWork,
@@ -114,7 +114,7 @@ pub enum CancellationState {
     Stopping,
     /// Its code has been told, and is still running.
     CleaningUp,
-    /// Its code may be compensating for an earlier failure, so it has only received the event and keeps running.
+    /// Its code may be compensating for an earlier failure, so it keeps running.
     Deferred,
     /// Its code did not react, so it gets no further turns.
     Ignored,

@@ -97,7 +97,7 @@ pub enum Outlook {
     Postponed,
     /// It waits only for timers and external events, so its code has to listen for the event.
     OnlyEvent,
-    /// It may be compensating, so it only gets the event.
+    /// It may be compensating, so it keeps running, and gets the event once it has no open call.
     Deferred {
         /// Name of the step whose failure it has caught.
         failed: Arc<str>,
@@ -223,6 +223,10 @@ pub fn next(
             });
         }
         Phase::Stopping => Vec::from_iter(subject.delivery(tables)?.map(|it| subject.advance(it))),
+        Phase::Deferred => vec![subject.advance(Step::Proceed {
+            timers: Vec::new(),
+            watches: !subject.has_only_waits(&subject.calls(tables)?),
+        })],
         _ if cancellation.is_undecided() => subject.stop_retries(tables, (now, limit))?,
         _ => {
             let last = cancellation.stopped_through.unwrap_or(0);
@@ -283,11 +287,23 @@ impl Subject<'_> {
         calls.open().any(|it| !self.spares_call(calls, it))
     }
 
+    /// Returns whether the history does not show yet what the orchestrator waits for.
+    fn is_behind(&self, calls: &Calls) -> bool {
+        calls.events.is_empty() || self.instance.replay_pending || calls.has_buffered_messages()
+    }
+
+    /// Returns whether the orchestrator waits only for its own timers and for events, so that a listener cannot abandon a call.
+    /// A backoff counts as a call, because the event does not stop a retry policy.
+    fn has_only_waits(&self, calls: &Calls) -> bool {
+        !self.is_behind(calls)
+            && calls.open().next().is_none()
+            && calls.backoffs().next().is_none()
+            && !calls.waits_for_locks()
+    }
+
     /// Returns the rule for a live instance that has begun.
     fn outlook(&self, calls: &Calls, force: bool) -> Outlook {
-        // The history does not show yet what the orchestrator waits for.
-        if calls.events.is_empty() || self.instance.replay_pending || calls.has_buffered_messages()
-        {
+        if self.is_behind(calls) {
             return Outlook::Postponed;
         }
         if let Some(call) = calls.caught_failure().filter(|_| !force) {

@@ -51,6 +51,7 @@ pub(crate) fn request(
     let cancellation = instance.cancellation.get_or_insert_with(new);
     cancellation.request.force |= force;
     (cancellation.phase, cancellation.unread) = (Phase::Requested, 0);
+    cancellation.retry_watch = RetryWatch::Off;
     let (output, caller) = (
         cancellation.request.reason.clone(),
         cancellation.caller.clone(),
@@ -98,6 +99,7 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
     let (is_live, last_seq) = (!instance.status.is_terminal(), instance.last_seq);
     let has_stopped = cancellation.phase == Phase::Stopping && !instance.has_open_work();
     let is_requested = cancellation.phase == Phase::Requested;
+    let is_deferred = cancellation.phase == Phase::Deferred;
     let is_watched = cancellation.retry_watch == RetryWatch::Due;
     let is_suspended = will_be_suspended(instance);
     match advance.step {
@@ -124,6 +126,7 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
         }
         Step::Defer if is_live && is_requested => defer(context, key)?,
         Step::Deliver { kept, replies } if has_stopped => deliver(context, key, kept, replies)?,
+        Step::Proceed { watches: false, .. } if is_deferred => send_deferred(context, key)?,
         Step::Proceed { timers, watches } if is_watched => {
             let cancellation = existing(context, key)?;
             cancellation.retry_watch = watch_if(watches || cancellation.unread > 0);
@@ -137,10 +140,20 @@ pub(crate) fn advance(context: &mut Context<'_>, advance: Advance) -> Result<Rep
     Ok(Reply::Done)
 }
 
+/// Defers a cancellation. The leader decides when its event is sent.
 fn defer(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
+    let cancellation = existing(context, key)?;
+    (cancellation.phase, cancellation.retry_watch) = (Phase::Deferred, RetryWatch::Due);
+    Ok(())
+}
+
+/// Sends the event of a deferred cancellation. It gets a turn of its own, ahead of the approvals and timers in the inbox.
+fn send_deferred(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault> {
     let notice = notice(context, key)?;
-    existing(context, key)?.phase = Phase::Deferred;
-    queue::push_back(context.tables, key, notice)
+    let unread = inbox::bring_forward(context, key, Some(notice), |_| false)?;
+    let cancellation = existing(context, key)?;
+    (cancellation.unread, cancellation.retry_watch) = (unread, RetryWatch::Off);
+    Ok(())
 }
 
 fn watch_if(watches: bool) -> RetryWatch {
@@ -292,8 +305,16 @@ pub(crate) fn discard_premature(
     lists::spill_awaited(context.tables, key)?;
     let cancellation = existing(context, key)?;
     cancellation.unread = 0;
+    let has_stopped_calls = cancellation.stopped_through.is_some();
     match phase {
-        Phase::Postponed => defer(context, key)?,
+        Phase::Postponed => {
+            defer(context, key)?;
+            // The leader would take the timer for a backoff again, and hold back the event.
+            let instance = context.tables.instance(key)?.expect("it is live");
+            if !has_stopped_calls && !instance.has_open_work() {
+                send_deferred(context, key)?;
+            }
+        }
         Phase::Delivered => cancellation.phase = Phase::Ignored,
         _ => {}
     }
@@ -385,6 +406,9 @@ pub(crate) fn follow_turn(
             if cancellation.retry_watch == RetryWatch::Due && has_children {
                 cancel_retried_children(context, key)?;
             }
+        }
+        Phase::Deferred if cancellation.retry_watch == RetryWatch::On && !has_ended => {
+            cancellation.retry_watch = RetryWatch::Due;
         }
         Phase::Delivered if is_read => {
             // Source: the .NET SDK does not end an orchestration while it has a timer.

@@ -258,11 +258,7 @@ fn compensation_is_not_interrupted() {
         stage.act("x", actions);
         stage.cancel("x");
         assert_eq!(stage.phase("x"), Some(Phase::Deferred));
-        assert_eq!(
-            (stage.news("x"), stage.activities("x").len()),
-            (vec![EVENT.to_owned()], 1)
-        );
-        stage.act("x", Vec::new());
+        assert_eq!((stage.news("x").len(), stage.activities("x").len()), (0, 1));
         let mut forced = stage.clone();
         assert_eq!(forced.outlook("x", true).outlook, Outlook::FailsCalls);
         forced.run("x", request("x", true));
@@ -271,6 +267,62 @@ fn compensation_is_not_interrupted() {
         stage.act("x", vec![end(4, Status::Failed)]);
         assert_eq!(stage.view("x").status, Status::Failed);
     }
+}
+
+/// Returns an instance that has caught a failure, and was canceled while its next call ran.
+fn deferred_with(next: (i32, Action)) -> Stage {
+    let mut stage = Stage::with(vec![call(1, "Mail")]);
+    stage.fail("x", 1);
+    stage.act("x", vec![next]);
+    stage.cancel("x");
+    assert_eq!(stage.phase("x"), Some(Phase::Deferred));
+    assert_eq!(stage.news("x"), NONE);
+    stage
+}
+
+#[test]
+fn a_deferred_event_follows_the_last_call_and_precedes_an_approval() {
+    let mut stage = deferred_with(call(2, "Book"));
+    stage.succeed("x", 2);
+    assert_eq!(stage.news("x"), ["2 completed"]);
+    stage.act("x", vec![child(3, "part")]);
+    assert_eq!(stage.news("x"), NONE);
+    stage.act("part", vec![end(1, Status::Completed)]);
+    // The approval arrives before the leader has looked at this turn.
+    stage.turn("x", vec![timer(4)]);
+    let key = Cluster::key("x");
+    let event = event::event_raised(START, "Approved", None);
+    stage.only("x", Command::RaiseEvent { key, event });
+    assert_eq!(stage.news("x"), NONE);
+    stage.lead();
+    assert_eq!(stage.news("x"), [EVENT]);
+    stage.act("x", Vec::new());
+    assert_eq!(stage.news("x"), ["Approved"]);
+    stage.act("x", Vec::new());
+    assert_eq!(stage.news("x"), NONE);
+}
+
+#[test]
+fn a_deferred_event_waits_for_a_retry() {
+    let mut stage = deferred_with(call(2, "Book"));
+    stage.fail("x", 2);
+    stage.act("x", vec![timer(3)]);
+    assert_eq!(stage.news("x"), NONE);
+    stage.fire("x", 3);
+    stage.act("x", vec![call(4, "Book")]);
+    stage.succeed("x", 4);
+    stage.act("x", Vec::new());
+    assert_eq!(stage.news("x"), [EVENT]);
+}
+
+#[test]
+fn a_withdrawal_takes_back_a_deferred_event() {
+    let mut stage = deferred_with(call(2, "Book"));
+    resume(&mut stage);
+    stage.succeed("x", 2);
+    assert_eq!(stage.news("x"), ["2 completed"]);
+    stage.act("x", Vec::new());
+    assert_eq!((stage.phase("x"), stage.news("x").len()), (None, 0));
 }
 
 #[test]
@@ -305,7 +357,11 @@ fn a_timer_that_is_no_backoff_runs_to_its_end() {
         assert_eq!(stage.phase("x"), Some(Phase::Deferred));
         assert_eq!((stage.history("x"), stage.timers("x")), (history, timers));
         assert_eq!(stage.activities("x").len(), 0);
-        assert_eq!(stage.news("x").pop().as_deref(), Some(EVENT));
+        let expected = match has_other_call {
+            true => "2 canceled: never started",
+            false => EVENT,
+        };
+        assert_eq!(stage.news("x"), [expected]);
         stage.act("x", Vec::new());
 
         let mut forced = stage.clone();

@@ -19,6 +19,8 @@ enum Phase {
     Requested,
     /// The instance gets no turn until these calls have ended.
     Stopping(BTreeMap<CallId, Action>),
+    /// The instance may be compensating. It keeps running, and gets the event once it has no open call.
+    Deferred,
     /// The instance has the event.
     Delivered,
     /// The instance has not reacted to the event, and gets no more turns.
@@ -47,19 +49,41 @@ impl Scheduler {
         let Some(instance) = instance.filter(|it| it.cancellation.is_none()) else {
             return;
         };
-        let mut phase = Phase::Requested;
-        if instance.has_failure() {
-            instance.inbox.push(HistoryEvent::Raised(event.clone()));
-            phase = Phase::Delivered;
-        }
+        let phase = match instance.has_failure() {
+            true => Phase::Deferred,
+            false => Phase::Requested,
+        };
         let event = event.clone();
         instance.cancellation = Some(Cancellation { event, phase });
         self.stop_calls(execution);
         self.schedule(self.now, Due::Turn(execution.clone()));
     }
 
+    /// Sends the event of a deferred cancellation, unless a call is open.
+    fn send_deferred(&mut self, execution: &ExecutionId) {
+        let Some(instance) = self.running(execution) else {
+            return;
+        };
+        let Some(Cancellation {
+            event,
+            phase: phase @ Phase::Deferred,
+        }) = &mut instance.cancellation
+        else {
+            return;
+        };
+        if instance.history.is_empty() || !open_calls(&instance.history).is_empty() {
+            return;
+        }
+        *phase = Phase::Delivered;
+        instance
+            .inbox
+            .insert(0, HistoryEvent::Raised(event.clone()));
+        self.schedule(self.now, Due::Turn(execution.clone()));
+    }
+
     /// Applies a requested cancellation to the open calls, unless it has to wait for the next turn.
     pub(super) fn stop_calls(&mut self, execution: &ExecutionId) {
+        self.send_deferred(execution);
         let Some(instance) = self.running(execution) else {
             return;
         };
@@ -138,7 +162,9 @@ impl Instance {
                 self.inbox.retain(is_terminated);
                 return self.turn(now);
             }
-            Phase::Requested | Phase::Delivered if !self.inbox.is_empty() => return self.turn(now),
+            Phase::Requested | Phase::Deferred | Phase::Delivered if !self.inbox.is_empty() => {
+                return self.turn(now);
+            }
             Phase::Stopping(calls) => calls,
             _ => return Ok(None),
         };
