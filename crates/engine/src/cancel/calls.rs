@@ -89,6 +89,14 @@ impl Calls {
         repeats.filter(|it| it.end.is_none())
     }
 
+    /// Returns the action IDs of the open calls that have the same name and input as a failed one.
+    pub(super) fn later_attempts(&self) -> BTreeSet<i32> {
+        let has_failed = |it: &&Entry| it.end.is_some_and(|end| end.has_failed);
+        let failed = BTreeSet::from_iter(self.entries.iter().filter(has_failed).map(identity));
+        let later = self.open().filter(|it| failed.contains(&identity(it)));
+        later.map(|it| it.id).collect()
+    }
+
     pub(super) fn waits_for_locks(&self) -> bool {
         !self.found.wanted_locks.is_empty()
     }

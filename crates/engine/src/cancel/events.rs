@@ -46,7 +46,7 @@ pub(crate) fn is_canceled(event: &Bytes) -> bool {
 /// Encodes the failure of a canceled activity that is not at a worker.
 pub(super) fn dropped(at: Timestamp, task_id: i32, may_have_started: bool) -> Bytes {
     let message = match may_have_started {
-        true => "the instance was canceled; the step may have started, but has not returned",
+        true => "the instance was canceled; the step may have started",
         false => "the instance was canceled; the step never started",
     };
     event::task_failed(at, task_id, &event::failure_details(FAILURE, message))

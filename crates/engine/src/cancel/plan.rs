@@ -355,15 +355,20 @@ impl Subject<'_> {
         (now, limit): (Timestamp, usize),
         selects: impl Fn(u64, &Activity) -> bool,
     ) -> Result<Vec<Command>, TableFault> {
+        let later_attempts = self.calls(tables)?.later_attempts();
         let mut commands = Vec::new();
         map::visit(tables, self.key, |seq, activity: &Activity| {
             let delivery = self.leader.delivery(seq, activity);
             if delivery != Delivery::Leased && selects(seq, activity) {
+                // An attempt that has timed out may even still run. A rewind removes earlier attempts from the history.
+                let may_have_started = delivery == Delivery::Earlier
+                    || later_attempts.contains(&activity.task_id)
+                    || self.instance.rewound;
                 commands.push(Command::CompleteActivity {
                     key: self.key.clone(),
                     execution: activity.execution.clone(),
                     seq,
-                    event: events::dropped(now, activity.task_id, delivery == Delivery::Earlier),
+                    event: events::dropped(now, activity.task_id, may_have_started),
                 });
             }
             match commands.len() < limit {

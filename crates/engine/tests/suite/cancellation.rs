@@ -238,7 +238,7 @@ fn a_backoff_ends_early_and_the_next_attempt_fails_before_the_event() {
     let expected = [
         EVENT,
         "2 canceled: never started",
-        "4 canceled: never started",
+        "4 canceled: may have started",
     ];
     assert_eq!(stage.news("x"), expected);
 }
@@ -523,7 +523,7 @@ fn retries_of_a_canceled_call_fail_without_running() {
         stage.act("x", vec![call(id + 1, "Hotel")]);
         assert_eq!(
             stage.news("x"),
-            [format!("{} canceled: never started", id + 1)]
+            [format!("{} canceled: may have started", id + 1)]
         );
     }
     stage.act("x", vec![call(7, "Undo")]);
