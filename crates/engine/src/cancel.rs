@@ -5,7 +5,7 @@
 //!     │  ▲          │            └──────► Ignored
 //!     │  └─ Postponed ◄──┘
 //!     │        ▼
-//!     └───► Deferred
+//!     └───► Deferred ◄── continue-as-new after the delivery
 //! ```
 //!
 //! The request only stops the instance's turns. The leader, which alone knows leases and task queues, then finds the [`next`] commands.

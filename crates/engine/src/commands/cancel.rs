@@ -16,7 +16,7 @@ use crate::cancel::{
     Advance, Cancellation, Phase, Request, RetryWatch, Step, count_retries, events,
     has_failed_cleanup, old_timers, retried_children,
 };
-use crate::command::{CompleteTurn, TimerDraft};
+use crate::command::{CompleteTurn, Ending, TimerDraft};
 use crate::dispatch::{committed_history, will_be_suspended};
 use crate::effects::{Effect, Reply};
 use crate::history::event;
@@ -230,6 +230,8 @@ pub(crate) struct Reaction {
     consumed: u32,
     /// Whether the orchestrator has decided anything.
     has_acted: bool,
+    /// Whether it has continued as new.
+    is_renewed: bool,
 }
 
 impl Reaction {
@@ -246,6 +248,7 @@ impl Reaction {
         Self {
             consumed: turn.consumed,
             has_acted: has_continued || !is_silent,
+            is_renewed: has_continued || matches!(turn.ending, Some(Ending::ContinuedAsNew { .. })),
         }
     }
 }
@@ -389,6 +392,11 @@ pub(crate) fn follow_turn(
         false => cancellation.unread.saturating_sub(reaction.consumed),
     };
     let is_read = cancellation.unread == 0;
+    let is_renewed = reaction.is_renewed && !has_ended;
+    if is_renewed {
+        // No call of the new generation has been stopped.
+        cancellation.stopped_through = None;
+    }
     match cancellation.phase {
         _ if is_terminating => {}
         Phase::Postponed if is_read => {
@@ -396,6 +404,11 @@ pub(crate) fn follow_turn(
             if has_ended {
                 cancel_children(context, key)?;
             }
+        }
+        // The new generation may continue the cleanup, or the code may have swallowed the error. Only an operator can tell.
+        Phase::Delivered | Phase::CleaningUp if is_renewed => {
+            (cancellation.phase, cancellation.unread) = (Phase::Deferred, 0);
+            cancellation.retry_watch = RetryWatch::Off;
         }
         Phase::Delivered | Phase::CleaningUp if reaction.has_acted => {
             cancellation.phase = Phase::CleaningUp;

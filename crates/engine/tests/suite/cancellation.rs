@@ -720,6 +720,33 @@ fn a_new_generation_is_canceled_at_its_first_wait() {
 }
 
 #[test]
+fn only_force_cancels_again_after_the_code_has_continued_as_new() {
+    let mut stage = canceled_saga();
+    // The second round shows that a forced cancellation can be repeated, too.
+    for _ in 0..2 {
+        let again = Action::ContinueAsNew {
+            input: None,
+            version: None,
+            carryover: Vec::new(),
+        };
+        stage.act("x", vec![(3, again)]);
+        stage.cancel("x");
+        assert_eq!(stage.phase("x"), Some(Phase::Deferred));
+        let mut early = stage.clone();
+        early.run("x", request("x", true));
+        assert_eq!(early.news("x"), ["ExecutionStarted"]);
+
+        stage.act("x", vec![call(1, "Poll")]);
+        stage.cancel("x");
+        assert_eq!((stage.activities("x").len(), stage.news("x").len()), (1, 0));
+        stage.run("x", request("x", true));
+        assert_eq!(stage.news("x"), [EVENT, "1 canceled: never started"]);
+    }
+    stage.act("x", vec![end(2, Status::Failed)]);
+    assert_eq!(stage.view("x").status, Status::Terminated);
+}
+
+#[test]
 fn a_rewind_removes_the_cancellation_unless_only_the_cleanup_runs_again() {
     let mut stage = canceled_saga();
     stage.act("x", vec![call(3, "Undo")]);

@@ -39,7 +39,7 @@ impl Facts<'_> {
                 Some(self.advice_for_ignored()),
             ),
             Phase::Deferred => (
-                " Its code had caught a failure and may be compensating for it, so it keeps running.".into(),
+                " Its code has caught a failure or continued as new, and may be compensating, so it keeps running.".into(),
                 Some(self.advice_for_deferred()),
             ),
         };
