@@ -202,7 +202,7 @@ impl AttentionReason {
                 name,
             ),
             Self::Deadlocked => "remove the instance limit from their task queue; `why` shows the command".into(),
-            Self::CancelIgnored => "terminate them, or deploy code that listens for the event longhaul.cancel and retry them; to \
+            Self::CancelIgnored => "deploy code that listens for the event longhaul.cancel and retry them, or terminate them; to \
                  withdraw a cancellation, resume that instance"
                 .into(),
             Self::CancelDeferred => "let them finish if they are compensating for a failure; otherwise, cancel them again with --force".into(),

@@ -87,9 +87,9 @@ impl Facts<'_> {
 
     fn advice_for_ignored(&self) -> Phrase {
         phrase!(
-            "`longhaul instance terminate {id} --hub {hub}` ends it without cleanup, and `longhaul instance resume {id} --hub {hub}` \
-             withdraws the cancellation; or deploy code that listens for the event {event}, and run \
-             `longhaul instance retry {id} --hub {hub}`",
+            "deploy code that listens for the event {event}, and run `longhaul instance retry {id} --hub {hub}`; or \
+             `longhaul instance resume {id} --hub {hub}` withdraws the cancellation, and \
+             `longhaul instance terminate {id} --hub {hub}` ends the instance without cleanup",
             id = Phrase::name(self.id),
             hub = Phrase::name(self.hub),
             event = EVENT

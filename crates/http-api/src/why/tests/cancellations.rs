@@ -46,6 +46,16 @@ fn a_stopping_instance_names_its_running_activity_and_not_its_timer() {
 }
 
 #[test]
+fn the_advice_for_an_ignored_cancellation_names_termination_last() {
+    let why = why(&canceled(Phase::Ignored, running()), &[]);
+    let advice = why.reasons[0].advice.as_deref().unwrap_or_default();
+    let (safe, _) = advice.split_once("instance terminate").expect("advised");
+    for command in ["instance retry", "instance resume"] {
+        assert!(safe.contains(command), "{advice}");
+    }
+}
+
+#[test]
 fn an_overdue_cancellation_needs_attention() {
     let inspection = canceled(Phase::CleaningUp, running());
     let mut facts = facts(&inspection, &[]);
