@@ -98,6 +98,10 @@ impl Dispatcher {
         };
         self.add_lease(Lease::new(lease.id, (item, class, body), holder, self.now));
         self.note_doubt(lease);
+        // If the lease fills its window, the stream needs probes, and no new work would wake it.
+        if let Some(stream) = stream.filter(|it| it.pace.get().is_some()) {
+            stream.waker.wake();
+        }
         Ok(Takeover::Taken)
     }
 

@@ -178,6 +178,22 @@ async fn a_worker_whose_threads_all_run_long_activities_gets_no_turns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stream_is_woken_for_probes_when_a_new_leader_fills_its_window() {
+    let (mut fixture, queues) = (Fixture::new(), with_timeout(Some(Duration::from_secs(9))));
+    fan_out(&mut fixture, "a", 1);
+    let mut stream = paced(&fixture);
+    probes(&mut stream, &queues).await;
+    assert_eq!(fixture.claim(&stream, ACTIVITY).len(), 1);
+    let kept = fixture.change_leader();
+    assert_eq!(probes(&mut stream, &queues).await, [], "it seems idle");
+
+    fixture.take_over(&kept[0], Some(&stream));
+    assert_eq!(stream.state.free(ACTIVITY), 0);
+    assert!(stream.state.waker.take().is_none(), "a wake-up takes it");
+    assert_eq!(probes(&mut stream, &queues).await.len(), 12);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_closed_stream_gets_no_probes() {
     let (mut fixture, queues) = (Fixture::new(), with_timeout(None));
     fan_out(&mut fixture, "a", 50);
