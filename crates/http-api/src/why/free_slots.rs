@@ -281,8 +281,7 @@ fn without_threads(wait: &Wait<'_>) -> Reason {
             slots = slots.copied().map(u64::from).sum::<u64>()
         )
     };
-    let advice =
-        "add workers, or give Python workers more threads with maximum_thread_pool_workers";
+    let advice = "threads are counted again after a reconnection or a leader change; if this persists, add workers, or give Python workers more threads with maximum_thread_pool_workers";
     reason(ReasonKind::WorkersBusy, text).with_advice(advice)
 }
 
