@@ -101,7 +101,7 @@ pub(super) async fn load(
 fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> BacklogRow {
     let kind = render::kind(waiting.kind);
     let version = waiting.version.as_deref();
-    let streams = streams.iter();
+    let streams = streams.iter().filter(|stream| !stream.released);
     let takers = streams
         .filter(|stream| accepts(stream, render::kind_to_engine(kind), &waiting.name, version));
     BacklogRow {
@@ -116,5 +116,19 @@ fn row(waiting: &admin::WaitingWork, streams: &[admin::WorkerStream]) -> Backlog
         held_on_mismatch: Some(waiting.held_on_mismatch).filter(|it| *it > 0),
         oldest_since: render::from_milliseconds(waiting.oldest_ms),
         workers: takers.count() as u64,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_released_worker_does_not_count_for_the_backlog() {
+        let streams = [false, true].map(|released| admin::WorkerStream {
+            released,
+            ..Default::default()
+        });
+        assert_eq!(row(&admin::WaitingWork::default(), &streams).workers, 1);
     }
 }
