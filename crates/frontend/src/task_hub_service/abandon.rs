@@ -1,6 +1,6 @@
 //! AbandonTask*WorkItem: a worker returns a work item without completing it.
 
-use longhaul_dispatch::{AbandonDelay, LeaseId, WorkKind};
+use longhaul_dispatch::{AbandonDelay, LeaseId, Responded, WorkKind};
 use longhaul_partition::{Partition, ProposeError};
 use longhaul_proto::ABANDON_REASON_HEADER;
 use longhaul_proto::routing::v1::Abandon;
@@ -38,11 +38,19 @@ pub(super) async fn call(
         reason: reason(metadata).unwrap_or_default(),
     };
     let here = |partition: Partition, message: Abandon| async move {
-        abandon(&partition, lease, &message.reason).await?;
-        Ok(Completed::Yes)
+        let was_leased = abandon(&partition, lease, &message.reason).await?;
+        Ok(match was_leased {
+            true => Completed::Yes,
+            false => Completed::Superseded,
+        })
     };
-    completion::run(&client, hub, completion, None, message, here).await?;
-    service.end_stream_lease(Some(lease));
+    let is_late = completion::run(&client, hub, completion, None, message, here).await?;
+    if is_late && kind == WorkKind::Activity {
+        let router = &service.dependencies.router;
+        router.note_late_response(hub, Responded::Lease(lease));
+    } else {
+        service.end_stream_lease(Some(lease));
+    }
     Ok(())
 }
 
@@ -56,19 +64,20 @@ fn reason(metadata: &MetadataMap) -> Option<String> {
     Some(printable.take(REASON_CHARS_MAX).collect())
 }
 
-/// Abandons an item. A new leader learns of the leases of earlier leaders first, so this waits until it knows them.
+/// Abandons an item. A new leader learns of the leases of earlier leaders first, so this waits until it knows them. Returns
+/// false if the lease had ended.
 pub(super) async fn abandon(
     partition: &Partition,
     lease: LeaseId,
     reason: &str,
-) -> Result<(), ProposeError> {
+) -> Result<bool, ProposeError> {
     if !reason.is_empty() {
         partition.set_abandon_reason(lease, reason);
     }
-    if !partition.abandon(lease, AbandonDelay::Backoff) {
-        partition.confirm().await?;
-        partition.leases_known().await;
-        partition.abandon(lease, AbandonDelay::Backoff);
+    if partition.abandon(lease, AbandonDelay::Backoff) {
+        return Ok(true);
     }
-    Ok(())
+    partition.confirm().await?;
+    partition.leases_known().await;
+    Ok(partition.abandon(lease, AbandonDelay::Backoff))
 }

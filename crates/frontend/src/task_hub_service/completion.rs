@@ -118,8 +118,10 @@ impl CompletionContext {
             | CompletionKind::AbandonActivity
             | CompletionKind::AbandonBatch => {
                 let request: Abandon = decode(message)?;
-                if let Some(lease) = lease(&request.completion_token) {
-                    abandon::abandon(&partition, lease, &request.reason).await?;
+                if let Some(lease) = lease(&request.completion_token)
+                    && !abandon::abandon(&partition, lease, &request.reason).await?
+                {
+                    return Ok(CompletionResult::Late);
                 }
             }
             CompletionKind::ReleaseTurn | CompletionKind::ReleaseBatch => {
@@ -198,7 +200,7 @@ fn decode<M: Message + Default>(message: Bytes) -> Result<M, ProposeError> {
 pub(crate) enum Completed<M> {
     /// It did, and is committed or buffered.
     Yes,
-    /// Its lease had ended, but it is committed as the first successful result of its activity.
+    /// Its lease had ended, and it needs nothing more: it is an abandon, or is committed as the first successful result of its activity.
     Superseded,
     /// No such item is leased here: the message is returned for the node that may know the lease.
     NotLeased(M),
