@@ -101,7 +101,7 @@ pub struct Cancellation {
     pub caller: Option<Arc<str>>,
     /// Its progress.
     pub phase: Phase,
-    /// The instance's last number when its calls were stopped; `None` before that.
+    /// The instance's last number when its calls were stopped, or when a deferral then restored its timers; `None` before that.
     pub stopped_through: Option<u64>,
     /// The numbers of the open activities up to that one that are uncancelable.
     pub spared: BTreeSet<u64>,

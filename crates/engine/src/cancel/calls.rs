@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -10,7 +11,7 @@ use crate::commands::rewind::actions::{Entry, WorkKind, entries};
 use crate::history::Frames;
 use crate::history::classic::{self, ToEntity};
 use crate::history::progress::{NextAttempt, Progress};
-use crate::history::read::{Stored, open_suspensions, read};
+use crate::history::read::{Stored, open_suspensions, read, time_of};
 
 /// The properties that all attempts of a call share: its kind, name, entity and input.
 type Identity<'a> = (WorkKind, &'a str, Option<&'a str>, &'a [u8]);
@@ -28,6 +29,8 @@ struct Found {
     attempts: Vec<u32>,
     /// The failed attempts that wait for a timer, by its action ID.
     sleeping: BTreeMap<i32, usize>,
+    /// The length of each timer that follows a failure, by its action ID.
+    lengths: BTreeMap<i32, Duration>,
     /// The failed attempts that were not repeated, and wait for no timer.
     given_up: Vec<usize>,
     /// The attempts that repeat a canceled call after a timer.
@@ -41,6 +44,8 @@ struct Found {
 /// A failed call that seems to wait for its next attempt.
 pub(super) struct Backoff<'a> {
     pub(super) timer_id: i32,
+    /// The length of that timer.
+    pub(super) length: Duration,
     pub(super) call: &'a Entry,
     /// Number of its attempts so far.
     pub(super) attempts: u32,
@@ -77,6 +82,7 @@ impl Calls {
     pub(super) fn backoffs(&self) -> impl Iterator<Item = Backoff<'_>> {
         self.found.sleeping.iter().map(|(timer_id, call)| Backoff {
             timer_id: *timer_id,
+            length: self.found.lengths[timer_id],
             call: &self.entries[*call],
             attempts: self.found.attempts[*call],
             is_canceled: was_canceled(&self.events, &self.entries[*call]),
@@ -301,8 +307,10 @@ impl<'a> Reader<'a> {
     fn read_other(&mut self, event: &Bytes) {
         match read(event) {
             Stored::TurnStarted => self.end_turn(),
-            Stored::TimerCreated(id, _) => {
+            Stored::TimerCreated(id, fire_at) => {
                 if let Some(call) = self.turn.failed.pop_front() {
+                    let length = time_of(event).map_or(Duration::ZERO, |at| fire_at.since(at));
+                    self.found.lengths.insert(id, length);
                     self.found.sleeping.insert(id, call);
                     let may_be_timeout = self.found.attempts[call] == 1
                         || !was_canceled(self.events, &self.entries[call]);

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use longhaul_types::Timestamp;
 
@@ -22,6 +23,9 @@ const PLANNED_CALLS_MAX: usize = 200;
 
 /// Number of attempts of a canceled call up to which its backoffs end early. A policy without a limit would otherwise never pause.
 const HASTENED_ATTEMPTS_MAX: u32 = 20;
+
+/// The longest timer after a call's first failure that holds back a deferred event. A longer one is more likely the deadline of an approval.
+const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// The leader's knowledge about one instance.
 pub trait LeaderFacts {
@@ -225,7 +229,7 @@ pub fn next(
         Phase::Stopping => Vec::from_iter(subject.delivery(tables)?.map(|it| subject.advance(it))),
         Phase::Deferred => vec![subject.advance(Step::Proceed {
             timers: Vec::new(),
-            watches: !subject.has_only_waits(&subject.calls(tables)?),
+            watches: !subject.has_only_waits(tables, cancellation.stopped_through)?,
         })],
         _ if cancellation.is_undecided() => subject.stop_retries(tables, (now, limit))?,
         _ => {
@@ -293,12 +297,29 @@ impl Subject<'_> {
     }
 
     /// Returns whether the orchestrator waits only for its own timers and for events, so that a listener cannot abandon a call.
-    /// A backoff counts as a call, because the event does not stop a retry policy.
-    fn has_only_waits(&self, calls: &Calls) -> bool {
-        !self.is_behind(calls)
-            && calls.open().next().is_none()
-            && calls.backoffs().next().is_none()
-            && !calls.waits_for_locks()
+    /// A backoff counts as a call, because the event does not stop a retry policy. A discarded turn has shown that the timers up to the
+    /// number `own_through` are no backoffs.
+    fn has_only_waits(
+        &self,
+        tables: &mut dyn Tables,
+        own_through: Option<u64>,
+    ) -> Result<bool, TableFault> {
+        let calls = self.calls(tables)?;
+        if self.is_behind(&calls) || calls.open().next().is_some() || calls.waits_for_locks() {
+            return Ok(false);
+        }
+        let mut own = BTreeSet::new();
+        map::visit(tables, self.key, |seq, it: &Timer| {
+            if own_through.is_none_or(|last| seq > last) {
+                return ControlFlow::Break(());
+            }
+            own.insert(it.timer_id);
+            ControlFlow::Continue(())
+        })?;
+        let has_backoff = calls.backoffs().any(|it| {
+            !own.contains(&it.timer_id) && (it.attempts > 1 || it.length <= FIRST_BACKOFF_MAX)
+        });
+        Ok(!has_backoff)
     }
 
     /// Returns the rule for a live instance that has begun.

@@ -314,7 +314,11 @@ pub(crate) fn discard_premature(
             defer(context, key)?;
             // The leader would take the timer for a backoff again, and hold back the event.
             let instance = context.tables.instance(key)?.expect("it is live");
-            if !has_stopped_calls && !instance.has_open_work() {
+            let (last_seq, has_open_work) = (instance.last_seq, instance.has_open_work());
+            if has_stopped_calls {
+                // The results of these calls come first. No activity is open, so this only marks the restored timers.
+                existing(context, key)?.stopped_through = Some(last_seq);
+            } else if !has_open_work {
                 send_deferred(context, key)?;
             }
         }

@@ -3,6 +3,8 @@
 mod random;
 mod stage;
 
+use std::time::Duration;
+
 use longhaul_engine::cancel::{EVENT, Outlook, Phase};
 use longhaul_engine::command::{CompleteBatch, StateChange};
 use longhaul_engine::dispatch::take_turn_to_compute;
@@ -316,6 +318,15 @@ fn a_deferred_event_waits_for_a_retry() {
 }
 
 #[test]
+fn the_deadline_of_an_approval_does_not_hold_back_a_deferred_event() {
+    let mut stage = deferred_with(call(2, "Text"));
+    stage.fail("x", 2);
+    let fire_at = START + Duration::from_secs(4_000);
+    stage.act("x", vec![(3, Action::CreateTimer { fire_at })]);
+    assert_eq!(stage.news("x"), [EVENT]);
+}
+
+#[test]
 fn a_withdrawal_takes_back_a_deferred_event() {
     let mut stage = deferred_with(call(2, "Book"));
     resume(&mut stage);
@@ -357,11 +368,11 @@ fn a_timer_that_is_no_backoff_runs_to_its_end() {
         assert_eq!(stage.phase("x"), Some(Phase::Deferred));
         assert_eq!((stage.history("x"), stage.timers("x")), (history, timers));
         assert_eq!(stage.activities("x").len(), 0);
-        let expected = match has_other_call {
-            true => "2 canceled: never started",
-            false => EVENT,
-        };
-        assert_eq!(stage.news("x"), [expected]);
+        if has_other_call {
+            assert_eq!(stage.news("x"), ["2 canceled: never started"]);
+            stage.act("x", Vec::new());
+        }
+        assert_eq!(stage.news("x"), [EVENT]);
         stage.act("x", Vec::new());
 
         let mut forced = stage.clone();
