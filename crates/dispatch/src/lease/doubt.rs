@@ -3,14 +3,14 @@
 //! Most SDKs drop a result that they cannot send, and an item that arrives while they stop. No SDK reports which items it is running. So
 //! such a lease is *in doubt*: its worker may still run the item, or may never respond. It ends once the item has taken implausibly long.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use longhaul_types::{HubId, Timestamp};
 use parking_lot::Mutex;
 
-use super::Lease;
+use super::{Body, Lease};
 use crate::{RECONNECT_MAX, WorkKind};
 
 /// How many times longer than the longest recorded run an item in doubt may take.
@@ -31,7 +31,7 @@ pub(crate) struct Doubt {
     pub(crate) max: Duration,
 }
 
-/// The task hub, the kind and the name of activities or entities.
+/// The task hub, the kind and the name of activities, or of an entity's operations.
 pub type RunName = (HubId, WorkKind, Arc<str>);
 
 /// The recorded runs of one name.
@@ -77,18 +77,32 @@ impl RunTimes {
     pub(super) fn record(&self, lease: &Lease, longest: Duration) {
         // The run under a lease of an earlier leader has taken longer than this leader knows.
         let count = lease.delivery.waited.is_some().into();
-        self.add(lease.run_name(), Runs { count, longest });
+        for name in lease.run_names() {
+            self.add(name, Runs { count, longest });
+        }
     }
 
-    fn of(&self, name: &RunName) -> Runs {
-        self.0.lock().get(name).copied().unwrap_or_default()
+    /// Returns how long the item of a lease may plausibly take, up to `max`.
+    fn limit(&self, lease: &Lease, max: Duration) -> Duration {
+        let names = self.0.lock();
+        let limit = |name: RunName| names.get(&name).copied().unwrap_or_default().limit(max);
+        lease.run_names().map(limit).max().unwrap_or(max)
     }
 }
 
 impl Lease {
-    fn run_name(&self) -> RunName {
+    /// Returns the names under which its run is recorded. A batch has one for each kind of operation, because short reads say nothing
+    /// about the other operations of their entity.
+    fn run_names(&self) -> impl Iterator<Item = RunName> {
         let (hub, kind, name) = self.work();
-        (hub, kind, name.clone())
+        let (activity, operations): (_, BTreeSet<&String>) = match &self.body {
+            Body::Batch(batch) => (None, batch.names.iter().collect()),
+            _ => (Some(name.clone()), BTreeSet::new()),
+        };
+        let qualified = move |operation: &String| Arc::<str>::from(format!("{name}.{operation}"));
+        let operations = operations.into_iter().map(qualified);
+        let names = activity.into_iter().chain(operations);
+        names.map(move |it| (hub, kind, it))
     }
 
     /// Records how long its item has run so far, because its stream or its leader goes away. Otherwise, only the shorter runs of its
@@ -96,9 +110,9 @@ impl Lease {
     pub(crate) fn record_unfinished_run(&self, now: Timestamp) {
         let longest = now.since(self.since);
         if let Some(stream) = self.stream().filter(|_| self.has_effects()) {
-            stream
-                .run_times
-                .add(self.run_name(), Runs { count: 0, longest });
+            for name in self.run_names() {
+                stream.run_times.add(name, Runs { count: 0, longest });
+            }
         }
     }
 
@@ -112,7 +126,50 @@ impl Lease {
         let (Some(doubt), Some(stream)) = (&self.doubt, self.stream()) else {
             return false;
         };
-        let limit = stream.run_times.of(&self.run_name()).limit(doubt.max);
+        let limit = stream.run_times.limit(self, doubt.max);
         self.is_running() && now.since(doubt.since) >= limit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_engine::InstanceKey;
+    use longhaul_engine::batch::BatchContext;
+    use longhaul_types::{ExecutionId, InstanceId};
+
+    use super::*;
+    use crate::lease::Holder;
+    use crate::{Class, Item, LeaseId};
+
+    fn batch(operations: &[&str]) -> Lease {
+        let key = InstanceKey::new(HubId(1), InstanceId::trusted("@account@a"));
+        let body = Body::Batch(Arc::new(BatchContext {
+            key: key.clone(),
+            batch: 0,
+            execution: ExecutionId::new("batch"),
+            operations: Vec::new(),
+            names: operations.iter().map(|it| (*it).to_owned()).collect(),
+        }));
+        let class = Class::of_entity(&key);
+        let work = (Item::Batch(key), class, body);
+        let since = Timestamp {
+            seconds: 100,
+            nanos: 0,
+        };
+        let mut lease = Lease::new(LeaseId::from_parts(1, 0), work, Holder::Lost, since);
+        lease.delivery.waited = Some(Duration::ZERO);
+        lease
+    }
+
+    #[test]
+    fn short_operations_do_not_limit_the_other_operations_of_their_entity() {
+        let (run_times, max) = (RunTimes::default(), RECONNECT_MAX * 30);
+        for _ in 0..5 {
+            run_times.record(&batch(&["get", "add"]), Duration::ZERO);
+        }
+        let limit = |operations: &[&str]| run_times.limit(&batch(operations), max);
+        assert_eq!(limit(&["add"]), RECONNECT_MAX);
+        assert_eq!(limit(&["import"]), max);
+        assert_eq!(limit(&["get", "import"]), max);
     }
 }
