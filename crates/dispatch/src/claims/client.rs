@@ -218,7 +218,9 @@ impl Client {
                 // Before the streams are woken, because closed ones wait for the end of their leases.
                 self.0.leases.end(ended.iter().copied());
                 let mut registry = self.0.registry.lock();
-                registry.end_takeover(link, &streams, &ended);
+                let gone = registry.end_takeover(link, &streams, &ended);
+                drop(registry);
+                self.unsubscribe(gone);
             }
             Err(error) => {
                 tracing::debug!(%leader, %error, "could not report leases to a new leader")

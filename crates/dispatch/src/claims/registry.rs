@@ -533,17 +533,22 @@ impl Registry {
     }
 
     /// Frees the slots of the leases that the new leader has not taken over. `ended` has their numbers.
+    ///
+    /// Returns the message to send if streams have ended meanwhile. Their own message may have overtaken the report, which has then
+    /// opened them again at the leader.
     pub(super) fn end_takeover(
         &mut self,
         link: LinkId,
         streams: &[LeasedByStream],
         ended: &BTreeSet<u64>,
-    ) {
+    ) -> Option<Unsubscribe> {
         let node = self.nodes.get_mut(&link.node);
-        let Some(node) = node.filter(|it| it.link == link) else {
-            return;
-        };
+        let node = node.filter(|it| it.link == link)?;
+        let mut gone = Gone::default();
         for LeasedByStream { stream, leases, .. } in streams {
+            if !self.streams.contains_key(stream) {
+                gone.streams.push(*stream);
+            }
             let mut slots = ByKind::default();
             for lease in leases {
                 slots[lease.kind() as usize] += u32::from(ended.contains(&lease.id.parts().0));
@@ -553,6 +558,7 @@ impl Registry {
                 release(&stream.state, reservation.freed(slots));
             }
         }
+        (!gone.streams.is_empty()).then_some((link, gone))
     }
 
     fn settle_all(&mut self) {

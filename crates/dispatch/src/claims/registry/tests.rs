@@ -6,7 +6,7 @@ use longhaul_types::{HubId, InstanceId};
 
 use super::*;
 use crate::claims::messages::{Polled, Pushed};
-use crate::{Capabilities, EncodedItem, StreamSpec};
+use crate::{Capabilities, EncodedItem, LeaseId, StreamSpec};
 
 const HUB: HubId = HubId(1);
 const THERE: NodeId = NodeId(2);
@@ -99,6 +99,28 @@ fn slots_of_items_are_taken_and_the_rest_is_free() {
     assert_eq!(fixture.stream.free(KIND), 2);
     fixture.freed(5);
     assert_eq!(fixture.stream.free(KIND), 3, "no more than were taken");
+}
+
+#[test]
+fn the_end_of_a_stream_is_repeated_if_it_may_have_overtaken_a_report() {
+    for ends in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.give(1);
+        let (registry, id) = (&mut fixture.registry, fixture.stream.id);
+        let lease = StreamLease {
+            key: item().key,
+            id: LeaseId::from_parts(1, 0),
+            holder: LeaseHolder::Stream(id),
+            doubt_max: None,
+        };
+        let report = registry.begin_takeover(THERE, &[lease]).expect("linked");
+        if ends {
+            assert_eq!(registry.close(id)[0].1.streams, [id]);
+        }
+        let again = registry.end_takeover(FIRST, &report.streams, &BTreeSet::new());
+        let again = again.map(|(_, gone)| gone.streams);
+        assert_eq!(again, ends.then(|| vec![id]));
+    }
 }
 
 #[test]
