@@ -27,6 +27,9 @@ const HASTENED_ATTEMPTS_MAX: u32 = 20;
 /// The longest timer after a call's first failure that holds back a deferred event. A longer one is more likely the deadline of an approval.
 const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(300);
 
+/// Number of open activities up to which the history is searched for their earlier attempts. Each batch of failures repeats that search.
+const EXAMINED_ACTIVITIES_MAX: usize = 1_024;
+
 /// The leader's knowledge about one instance.
 pub trait LeaderFacts {
     /// Returns whether an activity with this name and these tags belongs to an uncancelable task queue.
@@ -304,6 +307,18 @@ impl Subject<'_> {
         tables: &mut dyn Tables,
         own_through: Option<u64>,
     ) -> Result<bool, TableFault> {
+        // This is asked after every turn, so an open activity saves reading the history.
+        let mut awaits_activity = false;
+        map::visit(tables, self.key, |_, it: &Activity| {
+            awaits_activity = it.awaited_by == self.instance.execution;
+            match awaits_activity {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        })?;
+        if awaits_activity {
+            return Ok(false);
+        }
         let calls = self.calls(tables)?;
         if self.is_behind(&calls) || calls.open().next().is_some() || calls.waits_for_locks() {
             return Ok(false);
@@ -376,15 +391,21 @@ impl Subject<'_> {
         (now, limit): (Timestamp, usize),
         selects: impl Fn(u64, &Activity) -> bool,
     ) -> Result<Vec<Command>, TableFault> {
-        let later_attempts = self.calls(tables)?.later_attempts();
+        // A rewind removes earlier attempts from the history.
+        let is_unknown =
+            self.instance.rewound || self.instance.activities.len() > EXAMINED_ACTIVITIES_MAX;
+        let later_attempts = match is_unknown {
+            true => BTreeSet::new(),
+            false => self.calls(tables)?.later_attempts(),
+        };
         let mut commands = Vec::new();
         map::visit(tables, self.key, |seq, activity: &Activity| {
             let delivery = self.leader.delivery(seq, activity);
             if delivery != Delivery::Leased && selects(seq, activity) {
-                // An attempt that has timed out may even still run. A rewind removes earlier attempts from the history.
+                // An attempt that has timed out may even still run.
                 let may_have_started = delivery == Delivery::Earlier
                     || later_attempts.contains(&activity.task_id)
-                    || self.instance.rewound;
+                    || is_unknown;
                 commands.push(Command::CompleteActivity {
                     key: self.key.clone(),
                     execution: activity.execution.clone(),

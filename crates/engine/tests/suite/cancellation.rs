@@ -841,10 +841,8 @@ fn a_large_fan_out_is_dropped_in_pages_and_stays_out_of_the_record() {
     assert!(inbox.head.len() <= 128);
     stage.act("x", Vec::new());
     assert_eq!(stage.phase("x"), Some(Phase::Delivered));
-    assert!(
-        stage
-            .news("x")
-            .iter()
-            .all(|it| it.ends_with("never started"))
-    );
+    // The history is not searched for earlier attempts of so many.
+    let news = stage.news("x");
+    assert!(news[0].ends_with("may have started"), "{}", news[0]);
+    assert!(news.iter().all(|it| it.contains("canceled")));
 }
