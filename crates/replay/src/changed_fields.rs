@@ -25,8 +25,8 @@ use crate::verdict::Reply;
 
 /// Maximum number of the changed fields of an input that a report names.
 const FIELDS_MAX: usize = 10;
-/// Maximum number of changed keys that are kept for a finding.
-const KEYS_MAX: usize = 200;
+/// Maximum number of changed paths that are kept for a finding.
+const PATHS_MAX: usize = 200;
 /// Maximum size of a history that is kept for a search.
 const HISTORY_BYTES_MAX: usize = 1 << 20;
 /// Maximum length of a key in a report, in characters.
@@ -53,7 +53,6 @@ pub(crate) struct ChangedInput {
     /// The name of the activity or sub-orchestration.
     step: String,
     paths: BTreeSet<Vec<Segment>>,
-    keys_left: usize,
     has_removed_key: bool,
     /// The keys of the paths that have changed in all instances with the same finding.
     shared_keys: BTreeSet<String>,
@@ -70,7 +69,6 @@ impl ChangedInput {
             id,
             step: step.to_owned(),
             paths: BTreeSet::new(),
-            keys_left: KEYS_MAX,
             has_removed_key: false,
             shared_keys: BTreeSet::new(),
             history: None,
@@ -78,7 +76,7 @@ impl ChangedInput {
         };
         changed.collect(Vec::new(), [old.as_ref(), new.as_ref()]);
         // The worker reads external payloads itself, so they cannot be masked.
-        if changed.keys_left < KEYS_MAX && !history.has_blobs {
+        if !changed.shared_keys.is_empty() && !history.has_blobs {
             let before = history.before_step(id);
             changed.history = Some(before).filter(|it| it.bytes() <= HISTORY_BYTES_MAX);
         }
@@ -135,7 +133,8 @@ impl ChangedInput {
         let mut named = Vec::from_iter(named.take(FIELDS_MAX));
         // A hidden key at the top says nothing by itself, but the list would look complete without it.
         named.extend(has_hidden.then_some(HIDDEN_KEY));
-        named.extend((paths.len() > FIELDS_MAX || self.keys_left == 0).then_some("…"));
+        let is_cut = paths.len() > FIELDS_MAX || self.paths.len() >= PATHS_MAX;
+        named.extend(is_cut.then_some("…"));
         format!("{changed} in {}", named.join(", "))
     }
 
@@ -146,8 +145,7 @@ impl ChangedInput {
             [Some(Value::Object(old)), Some(Value::Object(new))] => {
                 for key in BTreeSet::from_iter(old.keys().chain(new.keys())) {
                     let values = [old.get(key), new.get(key)];
-                    if values[0] != values[1] && self.keys_left > 0 {
-                        self.keys_left -= 1;
+                    if values[0] != values[1] && self.paths.len() < PATHS_MAX {
                         self.shared_keys.insert(key.clone());
                         self.has_removed_key |= values[1].is_none();
                         self.collect(below(Segment::Key(key.clone())), values);

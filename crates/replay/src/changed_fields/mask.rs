@@ -37,7 +37,11 @@ fn map_json(json: Value, depth: u8, replace: Replace<'_>) -> Value {
     match json {
         Value::Null | Value::Bool(_) => json,
         Value::Number(number) => {
-            let text = map_text(&number.to_string(), Place::Value, replace);
+            // With another letter for its exponent, `1e-9` would not be a number.
+            let number = number.to_string();
+            let parts = number.split('e');
+            let parts = parts.map(|it| map_text(it, Place::Value, replace));
+            let text = Vec::from_iter(parts).join("e");
             serde_json::from_str(&text).unwrap_or_default()
         }
         Value::String(text) if text.starts_with(['{', '[']) => {

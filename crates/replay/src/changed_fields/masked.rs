@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::mask::is_short_number;
+use super::mask::{is_short_number, substitute};
 use super::{HIDDEN_KEY, Segment};
 
 /// The input that a step gets without the data of its instance.
@@ -58,7 +58,32 @@ impl Masked {
         (has_real_value && !self.kept_keys.contains(key))
             || self.kept_values.iter().any(|it| lowercase.contains(it))
             || lowercase.split('_').any(|it| self.substitutes.contains(it))
+            || snake_case(key).split('_').any(|it| self.is_ambiguous(it))
     }
+
+    /// Returns whether both a real word and the substitute of another begin with this part of a key. The key `gradeB` comes
+    /// from the real `B`, and again from the substitute of `A`.
+    fn is_ambiguous(&self, part: &str) -> bool {
+        let occurs = |start: &str| self.substitutes.iter().any(|it| it.starts_with(start));
+        !part.is_empty() && !is_short_number(part) && occurs(part) && occurs(&substitute(part))
+    }
+}
+
+/// Returns the key in lowercase, with an underscore between its words and numbers.
+fn snake_case(key: &str) -> String {
+    let mut words = String::new();
+    let mut before = '_';
+    let mut rest = key.chars().peekable();
+    while let Some(current) = rest.next() {
+        let begins_word = current.is_ascii_uppercase()
+            && (before.is_ascii_lowercase() || rest.peek().is_some_and(char::is_ascii_lowercase));
+        if begins_word || current.is_ascii_digit() != before.is_ascii_digit() {
+            words.push('_');
+        }
+        words.push(current.to_ascii_lowercase());
+        before = current;
+    }
+    words
 }
 
 /// Returns whether the objects of all inputs have the same keys, including this one.

@@ -35,12 +35,16 @@ pub(crate) struct Search {
     history: History,
     id: i32,
     name: String,
-    /// The words that occur in a value.
+    /// The words that occur in a value, without `replaced_in_values`.
     values: BTreeSet<String>,
+    /// The words that occur in a key.
+    keys: BTreeSet<String>,
     /// The words that may stay, if the code knows them.
     plausible: BTreeSet<String>,
     /// The words whose substitutes the code has accepted.
     replaced: BTreeSet<String>,
+    /// The words that had to stay in keys only, as `order` in `{"order_id": "order-7"}`.
+    replaced_in_values: BTreeSet<String>,
     /// The result of [`Search::find_kept_keys`], once all words have been tried.
     kept_keys: Option<BTreeMap<String, bool>>,
     /// The distinct inputs from the trials that edit objects.
@@ -53,6 +57,8 @@ pub(crate) struct Search {
 #[derive(Debug)]
 enum Trial {
     Replace(BTreeSet<String>),
+    /// Replaces a word everywhere but in keys.
+    ReplaceInValues(String),
     /// Changes only one letter. Code that accepts this depends on the word in some other way, such as by its hash.
     Misspell(String, u8),
     /// Changes the objects that have this key.
@@ -78,7 +84,9 @@ impl Search {
             })
         });
         let other_values = &values - &keys;
-        let groups = [keys, other_values].into_iter().filter(|it| !it.is_empty());
+        let groups = [keys.clone(), other_values]
+            .into_iter()
+            .filter(|it| !it.is_empty());
         // The first trial changes nothing. If even that fails, later failures would prove nothing.
         let trials = groups.chain([BTreeSet::new()]).map(Trial::Replace);
         Self {
@@ -86,8 +94,10 @@ impl Search {
             id,
             name,
             values,
+            keys,
             plausible,
             replaced: BTreeSet::new(),
+            replaced_in_values: BTreeSet::new(),
             kept_keys: None,
             variants: Vec::new(),
             trials: trials.collect(),
@@ -109,10 +119,11 @@ impl Search {
 
     /// Returns the result, from the reply to the bare form of [`Search::last_turn`].
     pub(super) fn finish(self, reply: &Reply) -> Option<Masked> {
+        let replaced = &self.replaced | &self.replaced_in_values;
         Some(Masked {
             input: self.step_input(reply).filter(|_| self.trials.is_empty())?,
             kept_values: &self.values - &self.replaced,
-            substitutes: self.replaced.iter().map(|it| substitute(it)).collect(),
+            substitutes: replaced.iter().map(|it| substitute(it)).collect(),
             kept_keys: self.kept_keys?.into_keys().collect(),
             variants: self.variants,
         })
@@ -124,12 +135,23 @@ impl Search {
                 Trial::Edit(key, edit) => edit.apply(text, key),
                 _ => text.to_owned(),
             };
-            map_words(&text, &mut |word, _| match (trial, word.to_lowercase()) {
-                (_, it) if self.replaced.contains(&it) => substitute(word),
-                (Trial::Replace(words), it) if words.contains(&it) => substitute(word),
-                (Trial::Misspell(target, way), it) if *target == it => misspelled(word, *way),
-                _ => word.to_owned(),
-            })
+            map_words(
+                &text,
+                &mut |word, place| match (trial, word.to_lowercase()) {
+                    (_, it) if self.replaced.contains(&it) => substitute(word),
+                    (Trial::Replace(words), it) if words.contains(&it) => substitute(word),
+                    (_, it) if place == Place::Value && self.replaced_in_values.contains(&it) => {
+                        substitute(word)
+                    }
+                    (Trial::ReplaceInValues(target), it)
+                        if place == Place::Value && *target == it =>
+                    {
+                        substitute(word)
+                    }
+                    (Trial::Misspell(target, way), it) if *target == it => misspelled(word, *way),
+                    _ => word.to_owned(),
+                },
+            )
         })
     }
 
@@ -139,6 +161,12 @@ impl Search {
         match (self.trials.pop(), self.step_input(reply)) {
             (Some(Trial::Replace(mut words)), Some(_)) => self.replaced.append(&mut words),
             (Some(Trial::Replace(words)), None) => self.narrow(words),
+            (Some(Trial::ReplaceInValues(word)), Some(_)) => {
+                self.values.remove(&word);
+                self.replaced_in_values.insert(word.clone());
+                self.keep(word);
+            }
+            (Some(Trial::ReplaceInValues(word)), None) => self.keep(word),
             (Some(trial @ Trial::Misspell(..)), Some(_)) => self.give_up(trial),
             (Some(Trial::Edit(..)), Some(input)) if !self.variants.contains(&input) => {
                 self.variants.push(input);
@@ -214,15 +242,24 @@ impl Search {
         if words.len() > 1 {
             let halves = [words.split_off(&middle), words];
             self.trials.extend(halves.map(Trial::Replace));
-        } else if self.plausible.contains(&middle) {
-            let ways = match self.values.contains(&middle) {
+        } else if self.keys.contains(&middle) && self.values.contains(&middle) {
+            self.trials.push(Trial::ReplaceInValues(middle));
+        } else {
+            self.keep(middle);
+        }
+    }
+
+    /// Continues with a word that has to stay, which is allowed only if it is a short number or the code knows it.
+    fn keep(&mut self, word: String) {
+        if self.plausible.contains(&word) {
+            let ways = match self.values.contains(&word) {
                 true => VALUE_MISSPELLINGS,
                 false => KEY_MISSPELLINGS,
             };
-            let misspell = |way| Trial::Misspell(middle.clone(), way);
+            let misspell = |way| Trial::Misspell(word.clone(), way);
             self.trials.extend((0..ways).map(misspell));
-        } else if !is_short_number(&middle) {
-            self.give_up(Trial::Replace(words));
+        } else if !is_short_number(&word) {
+            self.give_up(Trial::Replace(BTreeSet::from([word])));
         }
     }
 

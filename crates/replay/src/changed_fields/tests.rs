@@ -282,6 +282,60 @@ fn a_key_is_hidden_if_it_is_the_substitute_of_another() {
 }
 
 #[test]
+fn a_key_is_hidden_if_a_part_of_it_comes_from_the_substitute_of_another_word() {
+    type Derive = fn(&str) -> String;
+    let cases: [([&str; 2], Derive); 4] = [
+        (["A", "B"], |it| format!("grade{it}")),
+        (["A", "B"], |it| format!("{it}Count")),
+        (["101", "212"], |it| format!("room{it}")),
+        (["Ada", "Bob"], |it| it[..1].to_owned()),
+    ];
+    for (words, derive) in cases {
+        let fields = named(&json!(words), &json!({ "size": 1 }), |it| {
+            let (first, second) = (derive(it[0].as_str()?), derive(it[1].as_str()?));
+            Some(json!({ "size": 2, first: true, second: true }))
+        });
+        assert_eq!(fields, "size, *", "{words:?}");
+    }
+}
+
+#[test]
+fn a_word_of_a_required_key_may_occur_in_a_value() {
+    let order = json!({ "order_id": "order-123" });
+    let fields = named(&order, &json!({ "size": 1 }), |it| {
+        Some(json!({ "order_id": it.get("order_id")?, "size": 2 }))
+    });
+    assert_eq!(fields, "order_id, size");
+}
+
+#[test]
+fn a_known_value_may_occur_in_a_key() {
+    let order = json!({ "tenant": "globex", "limits": { "globex": 5 } });
+    let fields = named(&order, &json!({}), |it| {
+        (it["tenant"] == "globex").then(|| json!({ "xebolg": true }))
+    });
+    assert_eq!(fields, "");
+}
+
+#[test]
+fn a_number_with_an_exponent_remains_a_number() {
+    let fields = named(&json!(1e-9), &json!({ "fee": 1 }), |it| {
+        Some(json!({ "fee": it.as_f64()? * 2.0 }))
+    });
+    assert_eq!(fields, "fee");
+}
+
+#[test]
+fn a_field_is_named_after_many_changed_elements() {
+    let input = |price: u32| {
+        let items = vec![json!({ "price": price }); PATHS_MAX + 1];
+        json!({ "items": items, "total": price })
+    };
+    let fields = named(&json!("zebrafish"), &input(1), |_| Some(input(2)));
+    assert_eq!(fields, "items[].price, total");
+}
+
+#[test]
 fn a_removed_key_is_hidden_because_the_old_code_cannot_be_asked() {
     let old = json!({ "size": 1, "hsifarbez": true });
     let fields = named(&json!("zebrafish"), &old, |_| Some(json!({ "size": 2 })));
