@@ -1,6 +1,7 @@
 //! Finds the work item that a command completes.
 
 use longhaul_engine::command::CompleteTurn;
+use longhaul_engine::history::read::is_task_failure;
 use longhaul_engine::{Command, InstanceKey, TableFault, Tables};
 
 /// The work item that a command completes, determined before the command is applied.
@@ -10,8 +11,15 @@ pub enum CommandTarget {
     Turn(InstanceKey),
     /// A turn that consumes nothing and has no results.
     IdleTurn(InstanceKey),
-    /// An activity, with its number in the instance.
-    Activity(InstanceKey, u64),
+    /// An activity.
+    Activity {
+        /// Its instance.
+        key: InstanceKey,
+        /// Its number in the instance.
+        seq: u64,
+        /// Whether its result is a failure.
+        has_failed: bool,
+    },
     /// A batch of an entity's operations.
     Batch(InstanceKey),
     /// The command completes no work item.
@@ -24,7 +32,13 @@ impl CommandTarget {
         match command {
             Command::CompleteTurn(turn) if is_idle(turn) => Self::IdleTurn(turn.key.clone()),
             Command::CompleteTurn(turn) => Self::Turn(turn.key.clone()),
-            Command::CompleteActivity { key, seq, .. } => Self::Activity(key.clone(), *seq),
+            Command::CompleteActivity {
+                key, seq, event, ..
+            } => Self::Activity {
+                key: key.clone(),
+                seq: *seq,
+                has_failed: is_task_failure(event),
+            },
             Command::CompleteBatch(batch) => Self::Batch(batch.key.clone()),
             _ => Self::Other,
         }

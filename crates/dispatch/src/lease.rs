@@ -218,13 +218,15 @@ impl Lease {
     }
 
     /// Tells its stream that the worker has responded.
-    pub(crate) fn note_response(&self, now: Timestamp) {
+    pub(crate) fn note_response(&self, now: Timestamp, has_failed: bool) {
         let Some(stream) = self.stream() else {
             return;
         };
         stream.responded_at.store(now.seconds, Ordering::Relaxed);
         if self.has_effects() {
-            stream.run_times.record(self, now.since(self.since));
+            stream
+                .run_times
+                .record(self, now.since(self.since), has_failed);
         }
         if self.delivery.is_of_fan_out {
             let mut short = stream.short_activities.lock();

@@ -101,7 +101,7 @@ impl Dispatcher {
     pub fn commit(&mut self, target: &CommandTarget) {
         let item = match target {
             CommandTarget::Turn(key) | CommandTarget::Batch(key) => Item::main_of(key),
-            CommandTarget::Activity(key, seq) => Item::Activity(key.clone(), *seq),
+            CommandTarget::Activity { key, seq, .. } => Item::Activity(key.clone(), *seq),
             CommandTarget::IdleTurn(key) => return self.end_idle_turn(key),
             CommandTarget::Other => return,
         };
@@ -112,7 +112,14 @@ impl Dispatcher {
             self.holds.remove(&item);
             self.recorder.count_completion(lease, since, self.now);
         } else if let Some(lease) = self.remove(&item) {
-            lease.note_response(self.now);
+            let has_failed = matches!(
+                target,
+                CommandTarget::Activity {
+                    has_failed: true,
+                    ..
+                }
+            );
+            lease.note_response(self.now, has_failed);
             if let Some(stream) = lease.stream().filter(|_| lease.class.is_held()) {
                 let work = (item.kind(), &lease.class.name);
                 self.holds.trials.succeed(stream.id, work, self.now);

@@ -76,7 +76,7 @@ impl HeldItems<'_> {
             dispatcher.flow_control.refund(hub, charge);
         }
         let lease = dispatcher.end_lease(id.number).expect("just seen");
-        lease.note_response(dispatcher.now);
+        lease.note_response(dispatcher.now, true);
         // After the loss of its stream, the item is queued or delayed already.
         if dispatcher.tracker.is_leased_as(&lease.item, id.number) {
             self.hold_leased(lease, mismatch, bytes_max);

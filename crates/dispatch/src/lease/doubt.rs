@@ -37,7 +37,7 @@ pub type RunName = (HubId, WorkKind, Arc<str>);
 /// The recorded runs of one name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Runs {
-    /// Their number.
+    /// The number of the successful ones.
     pub count: u32,
     /// The duration of the longest one.
     pub longest: Duration,
@@ -74,9 +74,9 @@ impl RunTimes {
     }
 
     /// Records the run of an activity or a batch.
-    pub(super) fn record(&self, lease: &Lease, longest: Duration) {
-        // The run under a lease of an earlier leader has taken longer than this leader knows.
-        let count = lease.delivery.waited.is_some().into();
+    pub(super) fn record(&self, lease: &Lease, longest: Duration, has_failed: bool) {
+        // A failure may have cut the run short, and one under a lease of an earlier leader has taken longer than this leader knows.
+        let count = (!has_failed && lease.delivery.waited.is_some()).into();
         for name in lease.run_names() {
             self.add(name, Runs { count, longest });
         }
@@ -165,7 +165,7 @@ mod tests {
     fn short_operations_do_not_limit_the_other_operations_of_their_entity() {
         let (run_times, max) = (RunTimes::default(), RECONNECT_MAX * 30);
         for _ in 0..5 {
-            run_times.record(&batch(&["get", "add"]), Duration::ZERO);
+            run_times.record(&batch(&["get", "add"]), Duration::ZERO, false);
         }
         let limit = |operations: &[&str]| run_times.limit(&batch(operations), max);
         assert_eq!(limit(&["add"]), RECONNECT_MAX);

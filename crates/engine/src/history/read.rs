@@ -223,6 +223,12 @@ pub(super) fn kind_of(event: &[u8]) -> u32 {
     bodies.last().map_or(0, |it| it.number)
 }
 
+/// Returns whether an event is a TaskFailed.
+#[must_use]
+pub fn is_task_failure(event: &[u8]) -> bool {
+    kind_of(event) == 8
+}
+
 /// Returns the encoded `TaskFailureDetails` in a TaskFailed, SubOrchestrationInstanceFailed or EntityOperationFailed event.
 #[must_use]
 pub fn failure_of(event: &Bytes) -> Option<Bytes> {

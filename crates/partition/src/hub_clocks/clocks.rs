@@ -107,7 +107,7 @@ impl TimeSkipping {
         let completed = match target {
             CommandTarget::Turn(key)
             | CommandTarget::IdleTurn(key)
-            | CommandTarget::Activity(key, _)
+            | CommandTarget::Activity { key, .. }
             | CommandTarget::Batch(key) => Some((key, None)),
             CommandTarget::Other => None,
         };

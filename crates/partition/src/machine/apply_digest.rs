@@ -35,7 +35,7 @@ impl ApplyDigest {
         match target {
             CommandTarget::Turn(key)
             | CommandTarget::IdleTurn(key)
-            | CommandTarget::Activity(key, _) => {
+            | CommandTarget::Activity { key, .. } => {
                 if let Some(it) = tables.instance(key)? {
                     self.mix([it.turns, it.last_seq, it.status as u64]);
                 }

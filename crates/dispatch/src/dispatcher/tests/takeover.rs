@@ -1,5 +1,7 @@
 //! Tests of leases that earlier leaders gave.
 
+use longhaul_engine::history::event;
+
 use super::*;
 use crate::{LeaseHolder, Runs, StreamLease, Superseded, UNSEEN_MAX};
 
@@ -269,6 +271,23 @@ fn short_and_long_runs_are_recorded() {
     let runs = Vec::from_iter(fixture.worker_streams.run_times().all().into_values());
     let (count, longest) = (3, HOUR);
     assert_eq!(runs, [Runs { count, longest }]);
+}
+
+#[test]
+fn a_failed_run_does_not_shorten_a_doubt() {
+    let mut fixture = Fixture::new();
+    let stream = fixture.stream(10, None);
+    let lease = fixture.lease_activity("a", &stream);
+    let activity = fixture.dispatcher.begin_activity(lease).expect("leased");
+    let failure = event::failure_details("Error", "no connection");
+    fixture.apply(Command::CompleteActivity {
+        key: activity.key,
+        execution: activity.execution,
+        seq: activity.seq,
+        event: event::task_failed(fixture.now, 0, &failure),
+    });
+    let runs = fixture.worker_streams.run_times().all().into_values();
+    assert_eq!(Vec::from_iter(runs.map(|it| it.count)), [0]);
 }
 
 #[test]
