@@ -106,9 +106,20 @@ pub(crate) enum Holder {
     /// It has this stream.
     Connected(Arc<StreamState>),
     /// The node of its stream has stopped. The item stays leased while the worker connects to another node.
-    Reconnecting { until: Instant },
+    Reconnecting {
+        /// When this leader learned that, or last had a sign of the worker.
+        since: Instant,
+        until: Instant,
+    },
     /// Its stream has ended. A completion still counts until the item is leased again.
     Lost,
+}
+
+impl Holder {
+    pub(crate) fn reconnecting(until: Instant) -> Self {
+        let since = Instant::now();
+        Self::Reconnecting { since, until }
+    }
 }
 
 /// The circumstances of the claim that began a lease. A lease of an earlier leader has the defaults.

@@ -90,7 +90,7 @@ impl StreamLease {
     pub(crate) fn of(lease: &Lease) -> Option<Self> {
         let holder = match lease.holder {
             Holder::Connected(ref it) if it.origin.is_none() => LeaseHolder::Stream(it.id),
-            Holder::Reconnecting { until } => LeaseHolder::Reconnecting {
+            Holder::Reconnecting { until, .. } => LeaseHolder::Reconnecting {
                 until,
                 worker: None,
             },

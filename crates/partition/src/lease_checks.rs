@@ -39,7 +39,7 @@ fn check_leases(shared: &Shared) {
         let overdue = dispatcher.take_back_overdue(|kind| config.lease_max(kind));
         dispatcher.check_leases(config.slow_turn_after);
         if let Some(worker_streams) = &worker_streams {
-            dispatcher.extend_reconnections(worker_streams.leases());
+            dispatcher.update_reconnections(worker_streams.leases(), worker_streams.run_times());
         }
         dispatcher.take_back_reconnecting();
         HeldItems(dispatcher).tick();

@@ -19,7 +19,9 @@ use super::Dispatcher;
 use crate::lease::{Body, Holder, Lease, Stalls};
 use crate::load_item::{delivered_activity, delivered_batch};
 use crate::queue::tracker::ItemState;
-use crate::{Class, Item, LeaseHolder, LeaseId, Offer, StreamLease, StreamLeases, StreamState};
+use crate::{
+    Class, Item, LeaseHolder, LeaseId, Offer, RunTimes, StreamLease, StreamLeases, StreamState,
+};
 
 /// How long an item stays leased after the node of its stream has stopped, unless its worker reconnects. SDKs back off for up to 30 s,
 /// and their gRPC libraries add to that.
@@ -93,7 +95,7 @@ impl Dispatcher {
             .prioritize(tables, &item, class, self.now)?;
         let holder = match (stream, lease.holder) {
             (Some(stream), _) => Holder::Connected(stream.clone()),
-            (None, LeaseHolder::Reconnecting { until, .. }) => Holder::Reconnecting { until },
+            (None, LeaseHolder::Reconnecting { until, .. }) => Holder::reconnecting(until),
             (None, LeaseHolder::Stream(_)) => Holder::Lost,
         };
         self.add_lease(Lease::new(lease.id, (item, class, body), holder, self.now));
@@ -154,8 +156,11 @@ impl Dispatcher {
         if let Some(max) = lease.and_then(|it| Some(it.doubt.as_ref()?.max)) {
             self.leases.doubt(number, self.now, max);
         }
-        self.leases
-            .extend_reconnection(number, Instant::now() + UNSEEN_MAX);
+        let lease = self.leases.by_number(number);
+        if let Some(&Holder::Reconnecting { until, .. }) = lease.map(|it| &it.holder) {
+            let until = until.max(Instant::now() + UNSEEN_MAX);
+            self.leases.await_reconnection(number, until);
+        }
     }
 
     /// Takes over the lease of a completion that has arrived, if an earlier leader gave it and the item has not been
@@ -195,13 +200,14 @@ impl Dispatcher {
         self.stream_lost(stream);
     }
 
-    /// Waits for reconnecting workers as long as their nodes have announced.
-    pub fn extend_reconnections(&mut self, announced: &StreamLeases) {
+    /// Waits for reconnecting workers as long as their nodes have announced, unless their items are known to be much shorter.
+    pub fn update_reconnections(&mut self, announced: &StreamLeases, run_times: &RunTimes) {
         let is_awaited = |it: &Lease| matches!(it.holder, Holder::Reconnecting { .. });
         for number in self.leases.numbers(is_awaited) {
             if let Some(until) = announced.awaited_until(number) {
                 self.leases.extend_reconnection(number, until);
             }
+            self.leases.limit_reconnection(number, run_times);
         }
     }
 
@@ -210,7 +216,7 @@ impl Dispatcher {
         let now = Instant::now();
         let over = self.leases.numbers(|it| {
             it.committing == 0
-                && matches!(it.holder, Holder::Reconnecting { until } if until <= now)
+                && matches!(it.holder, Holder::Reconnecting { until, .. } if until <= now)
         });
         for number in over.into_iter().rev() {
             self.lose(number);

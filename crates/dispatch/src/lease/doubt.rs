@@ -13,6 +13,9 @@ use parking_lot::Mutex;
 use super::{Body, Lease};
 use crate::{RECONNECT_MAX, WorkKind};
 
+/// How long a lease stays in doubt at most after a restart, if its worker has a name.
+pub(crate) const NAMED_DOUBT_MAX: Duration = Duration::from_secs(60 * 60);
+
 /// How many times longer than the longest recorded run an item in doubt may take.
 const MARGIN: u32 = 4;
 
@@ -83,7 +86,7 @@ impl RunTimes {
     }
 
     /// Returns how long the item of a lease may plausibly take, up to `max`.
-    fn limit(&self, lease: &Lease, max: Duration) -> Duration {
+    pub(super) fn limit(&self, lease: &Lease, max: Duration) -> Duration {
         let names = self.0.lock();
         let limit = |name: RunName| names.get(&name).copied().unwrap_or_default().limit(max);
         lease.run_names().map(limit).max().unwrap_or(max)

@@ -23,7 +23,7 @@ use longhaul_types::{NodeId, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::doubt::Doubt;
+use super::doubt::{Doubt, NAMED_DOUBT_MAX, RunTimes};
 use super::{Asked, Body, Delivery, Holder, Lease, LeaseId, PartialTooLarge};
 use crate::{Effects, HistoryFetch, Item, ItemTracker, StreamLease, StreamState, WorkKind};
 
@@ -236,15 +236,25 @@ impl LeaseTable {
 
     /// Keeps an item leased while its worker connects to another node.
     pub(crate) fn await_reconnection(&mut self, number: u64, until: Instant) {
-        self.set_holder(number, Holder::Reconnecting { until });
+        self.set_holder(number, Holder::reconnecting(until));
     }
 
     /// Waits at least until this time for the worker of a lease, if that is reconnecting.
     pub(crate) fn extend_reconnection(&mut self, number: u64, at_least: Instant) {
-        if let Some(Holder::Reconnecting { until }) =
+        if let Some(Holder::Reconnecting { until, .. }) =
             self.leases.get_mut(&number).map(|it| &mut it.holder)
         {
             *until = at_least.max(*until);
+        }
+    }
+
+    /// Waits for the worker of a lease no longer than its item can plausibly take.
+    pub(crate) fn limit_reconnection(&mut self, number: u64, run_times: &RunTimes) {
+        if let Some(lease) = self.leases.get_mut(&number) {
+            let limit = run_times.limit(lease, NAMED_DOUBT_MAX);
+            if let Holder::Reconnecting { since, until } = &mut lease.holder {
+                *until = (*since + limit).min(*until);
+            }
         }
     }
 

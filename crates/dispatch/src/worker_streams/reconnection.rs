@@ -15,15 +15,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{WorkerStream, WorkerStreams};
+use crate::lease::doubt::NAMED_DOUBT_MAX;
 use crate::{
     LeaseHolder, RECONNECT_MAX, RunTimes, StreamLease, StreamState, Takeover, UNSEEN_MAX,
     WorkerIdentity,
 };
 
-/// How long a lease stays [in doubt](crate::lease::doubt) at most, if its worker has a name.
-const NAMED_DOUBT_MAX: Duration = Duration::from_secs(60 * 60);
-
-/// The same for a worker that sends no earlier results once it has reconnected. A result that it has sent meanwhile may still be on its way.
+/// How long a lease stays [in doubt](crate::lease::doubt) at most, if its worker sends no earlier results once it has reconnected. A
+/// result that it has sent meanwhile may still be on its way.
 const IDLE_DOUBT_MAX: Duration = Duration::from_secs(5);
 
 /// The same for an item that was on its way when its worker closed the stream. The end of the connection usually comes first.

@@ -286,6 +286,27 @@ async fn a_worker_that_is_shutting_down_keeps_its_activity_for_longer_when_its_n
     assert!(timeout(RECONNECT_MAX, other.next()).await.is_ok());
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_short_activity_does_not_wait_that_long_for_a_worker_that_is_shutting_down() {
+    let Leased {
+        cluster, stream, ..
+    } = Leased::start().await;
+    let leader = cluster.router(cluster.leader(partition_of("a")).await);
+    record_short_runs(leader);
+    let mut other = open(leader);
+    stream.close();
+    stop(cluster.router(BYSTANDER), stream).await;
+    let waits = timeout(RECONNECT_MAX.mul_f32(0.9), other.next()).await;
+    assert!(waits.is_err());
+    assert!(timeout(RECONNECT_MAX / 2, other.next()).await.is_ok());
+}
+
+fn record_short_runs(router: &crate::Router) {
+    let (name, count, longest) = ((HUB, WorkKind::Activity, "X".into()), 100, Duration::ZERO);
+    let run_times = router.worker_streams().run_times();
+    run_times.add(name, Runs { count, longest });
+}
+
 /// Closes a stream, and drops it when it awaits no more completions, as the frontend does.
 async fn shut_down(mut stream: WorkerStream) {
     stream.close();
@@ -327,12 +348,7 @@ async fn a_short_activity_that_a_stopping_worker_has_dropped_moves_before_the_wo
         let mut leased = Leased::start().await;
         let leader = leased.cluster.leader(partition_of("a")).await;
         let router = leased.cluster.router(leader);
-        let (count, longest) = (100, Duration::ZERO);
-        let run_times = router.worker_streams().run_times();
-        run_times.add(
-            (HUB, WorkKind::Activity, "X".into()),
-            Runs { count, longest },
-        );
+        record_short_runs(router);
         if is_at_leader {
             drop(std::mem::replace(&mut leased.stream, open(router)));
             next(&mut leased.stream).await;
