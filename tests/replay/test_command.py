@@ -153,7 +153,7 @@ def test_an_activity_that_the_filters_exclude_is_named(stage: Stage):
 def test_an_option_accepts_an_empty_task_hub(stage: Stage, tmp_path: Path):
     nothing = stage.endpoint, "-q", "name:Refund", "--allow-empty"
     checked = report(0, *nothing, "--strict", program=PYTHON, plan=OLD)
-    assert (checked["conclusion"], checked["verdict"]) == ("nothing-checked", "passed")
+    assert (checked["checked"], checked["verdict"]) == (0, "passed")
     assert report(0, *nothing, "--save", tmp_path, program=[], plan=OLD) == {"saved": 0}
     assert report(0, "--from", tmp_path, "--allow-empty", program=PYTHON, plan=OLD) == checked
     assert replay(*nothing, "--hub", "ordres", program=PYTHON, plan=OLD).returncode == 3
@@ -257,7 +257,7 @@ def test_without_a_worker_or_an_instance_it_fails(stage: Stage, options: list[st
 
 
 def test_an_empty_directory_fails(tmp_path: Path):
-    assert report(1, "--from", tmp_path, program=PYTHON, plan=OLD)["conclusion"] == "nothing-checked"
+    assert report(1, "--from", tmp_path, program=PYTHON, plan=OLD)["verdict"] == "inconclusive"
 
 
 def test_a_completed_history_is_checked_strictly_only_if_the_user_added_it(stage: Stage, tmp_path: Path):

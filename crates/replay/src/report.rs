@@ -71,8 +71,7 @@ pub struct Report {
 }
 
 /// The most serious result of a check, regardless of the [`Policy`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Conclusion {
     /// Instances would break.
     Errors,
@@ -266,7 +265,6 @@ impl Report {
             json
         });
         json!({
-            "conclusion": self.conclusion(),
             "verdict": self.verdict(policy),
             "open": self.open(),
             "checked": self.checked,

@@ -214,3 +214,12 @@ fn the_report_ends_with_what_it_could_not_see_and_a_verdict() {
         ]
     );
 }
+
+#[test]
+fn the_verdict_is_the_only_result_in_json() {
+    let mut report = Report::default();
+    report.add(&history(""), vec![Finding::new(Kind::OtherInput)]);
+    let json = report.json(Policy::default());
+    assert_eq!(json["verdict"], "failed");
+    assert!(json.get("conclusion").is_none(), "{json}");
+}
