@@ -65,7 +65,7 @@ impl Facts<'_> {
         match self.inspection.record.status {
             Some(Status::Failed) => ending
                 .with_text(text)
-                .with_advice(self.advice_for_failed_cleanup()),
+                .with_advice(self.advice_for_failed_cleanup(cancellation)),
             _ => ending.with_text(text),
         }
     }
@@ -121,9 +121,23 @@ impl Facts<'_> {
     }
 
     /// Replaces the usual advice, because a canceled instance can only be rewound from a step.
-    fn advice_for_failed_cleanup(&self) -> Phrase {
+    fn advice_for_failed_cleanup(&self, cancellation: &CancellationView) -> Phrase {
         let (id, hub) = (Phrase::name(self.id), Phrase::name(self.hub));
         match &self.progress.given_up {
+            Some(step)
+                if step
+                    .failures
+                    .iter()
+                    .all(|at| *at < cancellation.requested_at) =>
+            {
+                phrase!(
+                    "{step} failed before the cancellation, so a rewind from it can resume the canceled work; check with \
+                 `longhaul instance history {id} --hub {hub}` whether the cleanup is complete",
+                    step = Phrase::name(&step.call.name),
+                    id,
+                    hub
+                )
+            }
             Some(step) => phrase!(
                 "if {step} is part of its cleanup, fix the error, then `longhaul instance rewind {id} --from {step} --call failed --hub {hub}` \
                  runs it again; otherwise, rewind it from the first step that must run again",

@@ -1,6 +1,9 @@
 //! Tests of the explanations for canceled instances.
 
+use bytes::BytesMut;
 use longhaul_engine::cancel::{CancellationView, Phase};
+use longhaul_engine::history::{event, frame};
+use longhaul_engine::instance::Tags;
 use longhaul_http_types::Redact;
 
 use super::*;
@@ -78,4 +81,31 @@ fn a_failed_cleanup_is_not_given_the_advice_to_rewind_plainly() {
     assert!(why.summary.contains("canceled"), "{}", why.summary);
     let advice = why.reasons[0].advice.as_deref().unwrap_or_default();
     assert!(advice.contains("--from"), "{advice}");
+}
+
+#[test]
+fn a_step_that_failed_before_the_cancellation_is_not_offered_for_a_rewind() {
+    let inspection = canceled(Phase::Finished, with_status(Status::Failed));
+    for (at, is_before) in [(earlier(90), true), (earlier(30), false)] {
+        let error = event::failure_details("Timeout", "no answer");
+        let mut run = BytesMut::new();
+        for it in [
+            event::task_scheduled(1, at, "thumb", None, None, None, &Tags::new()),
+            event::orchestrator_started(at),
+            event::task_failed(at, 1, &error),
+        ] {
+            frame(&mut run, &it);
+        }
+        let why = explain(&Facts {
+            progress: Progress::of([run.freeze()]),
+            ..facts(&inspection, &[])
+        });
+        let advice = why.reasons[0].advice.as_deref().unwrap_or_default();
+        assert_eq!(
+            advice.contains("before the cancellation"),
+            is_before,
+            "{advice}"
+        );
+        assert_eq!(advice.contains("--from thumb"), !is_before, "{advice}");
+    }
 }
