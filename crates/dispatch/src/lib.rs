@@ -101,9 +101,9 @@ pub use report::stats::{
 };
 pub use report::thresholds::Thresholds;
 pub use report::{
-    Backlog, HeldWork, Holders, ItemLocation, ItemStatus, MismatchHold, Orphans, OverdueClass,
-    Recorder, RunningItem, Source, StuckWork, TaskQueueStats, TenantStats, UnreadSource,
-    UnreadTenants,
+    Backlog, HeldWork, Holders, ItemLocation, ItemStatus, LeaseUncertainty, MismatchHold, Orphans,
+    OverdueClass, Recorder, RunningItem, Source, StuckWork, TaskQueueStats, TenantStats,
+    UnreadSource, UnreadTenants,
 };
 pub use stream_leases::{LeaseHolder, StreamLease, StreamLeases};
 use stream_state::Foreign;

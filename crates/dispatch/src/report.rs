@@ -21,8 +21,8 @@ pub(crate) mod thresholds;
 pub use self::backlog::{Backlog, HeldWork, backlog, load, queued, queued_in, take_stats};
 pub use self::holders::{Holders, Orphans, RunningItem, holders, leased_to, orphans};
 pub use self::item_status::{
-    ItemLocation, ItemStatus, MismatchHold, activity_status, batch_status, operations_out,
-    turn_status,
+    ItemLocation, ItemStatus, LeaseUncertainty, MismatchHold, activity_status, batch_status,
+    operations_out, turn_status,
 };
 pub use self::on_disk::{UnreadTenants, outside_windows};
 pub use self::overdue::{OverdueClass, overdue_classes};

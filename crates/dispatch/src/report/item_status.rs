@@ -10,9 +10,10 @@ use longhaul_engine::{Entity, Instance, InstanceKey, Now};
 use longhaul_limiter::{Hold, Work};
 use longhaul_types::{NodeId, Timestamp};
 use longhaul_waiting::{batch_since, turn_since, work};
+use tokio::time::Instant;
 
 use crate::flow_control::ignored_priority;
-use crate::lease::{Body, Lease};
+use crate::lease::{Body, Holder, Lease};
 use crate::queue::tracker::ItemState;
 use crate::{Dispatcher, Item, LastHeartbeat, StreamAddress, WorkKind};
 
@@ -43,6 +44,17 @@ pub struct ItemStatus {
     pub mismatch: Option<Box<MismatchHold>>,
     /// The latest heartbeat of a running activity.
     pub heartbeat: Option<Box<LastHeartbeat>>,
+    /// Set if it is leased, but its worker may no longer have it.
+    pub uncertainty: Option<LeaseUncertainty>,
+}
+
+/// The reason why the leader cannot tell whether a worker is running a leased item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaseUncertainty {
+    /// The worker has not reconnected since its node stopped. The lease ends after this time, unless there is a sign of the worker.
+    Reconnecting(Duration),
+    /// The worker has a stream, but may have dropped the item or its result during a restart or while stopping.
+    InDoubt,
 }
 
 /// The reason why a work item is held.
@@ -148,7 +160,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
     });
     let held_since = mismatch.as_ref().map(|it| it.since);
     let since = dispatcher.tracker.since(item).or(held_since)?;
-    let (mut is_taken_over, mut heartbeat) = (false, None);
+    let (mut is_taken_over, mut heartbeat, mut uncertainty) = (false, None, None);
     let location = match dispatcher.tracker.state(item) {
         None | Some(ItemState::Queued { .. }) => ItemLocation::Queued,
         Some(ItemState::Delayed { .. }) if mismatch.is_some() => ItemLocation::Queued,
@@ -163,6 +175,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
             }
             is_taken_over = lease.is_some_and(|lease| !dispatcher.leases.is_own(lease.id));
             heartbeat = lease.and_then(|it| dispatcher.heartbeats.of(it));
+            uncertainty = lease.and_then(uncertainty_of);
             ItemLocation::Leased(lease.and_then(Lease::stream).map(|it| it.address(here)))
         }
     };
@@ -179,6 +192,7 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         ignored_priority: None,
         mismatch: mismatch.map(Box::new),
         heartbeat: heartbeat.map(|it| Box::new(it.last.clone())),
+        uncertainty,
         is_taken_over,
         is_redelivered: dispatcher.tracker.is_redelivered(item),
         location,
@@ -188,6 +202,17 @@ fn in_memory(dispatcher: &Dispatcher, item: &Item, here: NodeId) -> Option<ItemS
         overlong_bytes: dispatcher.tracker.overlong(item),
         abandon_reason: dispatcher.tracker.abandon_reason(item).map(str::to_owned),
     })
+}
+
+fn uncertainty_of(lease: &Lease) -> Option<LeaseUncertainty> {
+    if !lease.is_running() {
+        return None;
+    }
+    if let Holder::Reconnecting { until, .. } = lease.holder {
+        let left = until.saturating_duration_since(Instant::now());
+        return Some(LeaseUncertainty::Reconnecting(left));
+    }
+    lease.doubt.is_some().then_some(LeaseUncertainty::InDoubt)
 }
 
 fn on_disk(
@@ -211,6 +236,7 @@ fn on_disk(
             ignored_priority: None,
             mismatch: None,
             heartbeat: None,
+            uncertainty: None,
         }
     })
 }

@@ -29,7 +29,9 @@ impl Facts<'_> {
             Phase::Stopping => (
                 " It cleans up once its calls have stopped running.".into(),
                 reasons.iter().any(|it| it.kind == ReasonKind::AtWorker).then(|| {
-                    Phrase::from("a running activity stops early only if it sends heartbeats; ") + self.how_to_skip_cleanup()
+                    self.advice_for_blocked_cleanup().unwrap_or_else(|| {
+                        Phrase::from("a running activity stops early only if it sends heartbeats; ") + self.how_to_skip_cleanup()
+                    })
                 }),
             ),
             Phase::Delivered => (" Its code finds out in its next turn.".into(), None),
@@ -107,6 +109,9 @@ impl Facts<'_> {
 
     /// Returns the advice for an instance that is still running long after its cancellation.
     pub(super) fn advice_for_overdue(&self) -> Phrase {
+        if let Some(advice) = self.advice_for_blocked_cleanup() {
+            return advice;
+        }
         Phrase::from(
             "check what it is waiting for, and that its code has not caught the error and carried on; ",
         ) + self.how_to_skip_cleanup()

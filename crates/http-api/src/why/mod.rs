@@ -19,6 +19,7 @@ mod limits;
 mod non_determinism;
 mod rejected_workers;
 mod steps;
+mod uncertain_leases;
 mod work;
 
 use std::collections::BTreeMap;

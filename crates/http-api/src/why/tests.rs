@@ -9,6 +9,7 @@ mod holders;
 mod limits;
 mod names;
 mod steps;
+mod uncertain_leases;
 mod versions;
 
 use std::sync::LazyLock;
@@ -94,6 +95,7 @@ fn at(location: ItemLocation, failed_deliveries: u32) -> ItemStatus {
         ignored_priority: None,
         mismatch: None,
         heartbeat: None,
+        uncertainty: None,
     }
 }
 

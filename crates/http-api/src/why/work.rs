@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use longhaul_dispatch::{Filters, ItemLocation, ItemStatus, MismatchHold, StreamAddress};
+use longhaul_dispatch::{
+    Filters, ItemLocation, ItemStatus, LeaseUncertainty, MismatchHold, StreamAddress,
+};
 use longhaul_http_types::{
     Concern, Heartbeat, Phrase, Reason, ReasonKind, WorkKind, WorkerRef, is_non_determinism_error,
     phrase,
@@ -91,15 +93,17 @@ impl<'a> WorkerPool<'a> {
                 overlong_bytes: None,
                 mismatch: None,
                 heartbeat: None,
+                uncertainty: None,
                 abandon_reason: None,
                 hold: None,
                 ignored_priority: None,
             };
-            let group = Group::of(
+            let mut group = Group::of(
                 WorkKind::Activity,
                 class,
                 item_status.as_ref().unwrap_or(&offered),
             );
+            group.task_id = Some(*task_id);
             // Leased and delayed ones have a reason of their own.
             let alone = !matches!(group.location, ItemLocation::Queued);
             let key = (
@@ -463,14 +467,17 @@ impl<'a> WorkerPool<'a> {
             Some(worker) => Phrase::name(&worker.id),
             None => "a worker".into(),
         };
-        let text = match group.failed_deliveries {
-            0 => phrase!(
+        let text = match (group.uncertainty, group.failed_deliveries) {
+            (Some(LeaseUncertainty::Reconnecting(left)), _) => {
+                self.facts.awaits_reconnection(&called, left)
+            }
+            (_, 0) => phrase!(
                 "{called} has been running on {who} for {since}.",
                 called,
                 who,
                 since
             ),
-            failed_deliveries => phrase!(
+            (_, failed_deliveries) => phrase!(
                 "{called} has been running on {who} for {since}, attempt {attempt}.",
                 called,
                 who,
@@ -490,6 +497,12 @@ impl<'a> WorkerPool<'a> {
                     progress
                 )
             });
+        let heartbeat_at = group.heartbeat.as_ref().map(|(_, at)| *at);
+        let may_be_lost = self.facts.may_be_lost(group.uncertainty, heartbeat_at);
+        let is_in_doubt = may_be_lost && group.uncertainty == Some(LeaseUncertainty::InDoubt);
+        let text = text
+            + is_in_doubt
+                .then_some(" The worker may have lost it during a restart or while stopping.");
         let stream = holder.and_then(|it| stream_at(self.facts.streams, it));
         let running = if stream.is_some_and(|it| it.unresponsive) {
             let advice = "if the worker process is frozen, kill it or run `longhaul worker release` to release the work item immediately; \
@@ -499,6 +512,8 @@ impl<'a> WorkerPool<'a> {
                 text + " That worker is not responding to pings.",
             )
             .with_advice(advice)
+        } else if let Some(task_id) = group.task_id.filter(|_| may_be_lost) {
+            reason(ReasonKind::AtWorker, text).with_advice(self.facts.advice_for_lost(task_id))
         } else {
             reason(ReasonKind::AtWorker, text)
         };
@@ -541,6 +556,9 @@ struct Group<'a> {
     mismatch: Option<MismatchHold>,
     /// The latest heartbeat, and when it arrived.
     heartbeat: Option<(Heartbeat, Timestamp)>,
+    uncertainty: Option<LeaseUncertainty>,
+    /// The task ID of its first activity.
+    task_id: Option<i32>,
     count: u64,
 }
 
@@ -561,6 +579,8 @@ impl<'a> Group<'a> {
             mismatch: item_status.mismatch.as_deref().cloned(),
             heartbeat: render::heartbeats::of_item(item_status)
                 .zip(item_status.heartbeat.as_ref().map(|it| it.at)),
+            uncertainty: item_status.uncertainty,
+            task_id: None,
             count: 1,
         }
     }

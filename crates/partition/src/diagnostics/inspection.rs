@@ -108,6 +108,10 @@ pub struct NextOperation {
 
 /// An activity, timer, child or lock that an instance waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "an inspection has few entries, and is short-lived"
+)]
 pub enum Awaited {
     /// The result of an activity.
     Activity {

@@ -1,8 +1,10 @@
 //! Encodes what a leader knows about the reason why an instance or entity is waiting.
 
+use std::time::Duration;
+
 use longhaul_dispatch::{
-    Blocked, BlockedWork, ItemLocation, ItemStatus, LastHeartbeat, MismatchHold, StreamAddress,
-    WorkKind,
+    Blocked, BlockedWork, ItemLocation, ItemStatus, LastHeartbeat, LeaseUncertainty, MismatchHold,
+    StreamAddress, WorkKind,
 };
 use longhaul_engine::code_mismatch::{CodeMismatch, MismatchKind};
 use longhaul_engine::rewind::Leftovers;
@@ -222,6 +224,13 @@ fn standing_to_wire(standing: ItemStatus) -> wire::Standing {
             .and_then(|it| it.progress)
             .as_deref()
             .map(str::to_owned),
+        reconnect_wait_ms: match standing.uncertainty {
+            Some(LeaseUncertainty::Reconnecting(left)) => {
+                Some(u64::try_from(left.as_millis()).unwrap_or(u64::MAX))
+            }
+            Some(LeaseUncertainty::InDoubt) | None => None,
+        },
+        in_doubt: standing.uncertainty == Some(LeaseUncertainty::InDoubt),
         place: Some(location),
     }
 }
@@ -238,7 +247,12 @@ fn standing(standing: wire::Standing) -> Result<ItemStatus, Malformed> {
     };
     let progress = standing.progress.map(Into::into);
     let heartbeat_at = optional_timestamp(standing.heartbeat_at)?;
+    let uncertainty = match standing.reconnect_wait_ms {
+        Some(left) => Some(LeaseUncertainty::Reconnecting(Duration::from_millis(left))),
+        None => standing.in_doubt.then_some(LeaseUncertainty::InDoubt),
+    };
     Ok(ItemStatus {
+        uncertainty,
         heartbeat: heartbeat_at.map(|at| Box::new(LastHeartbeat { at, progress })),
         location,
         since: timestamp(standing.since)?,

@@ -3,7 +3,7 @@
 use longhaul_engine::history::event;
 
 use super::*;
-use crate::{LeaseHolder, Runs, StreamLease, Superseded, UNSEEN_MAX};
+use crate::{LeaseHolder, LeaseUncertainty, Runs, StreamLease, Superseded, UNSEEN_MAX};
 
 impl Fixture {
     /// Creates an instance with an activity, and leases the activity to a worker.
@@ -34,6 +34,23 @@ impl Fixture {
             .dispatcher
             .withhold(Item::Activity(key, seq), class, self.now);
         withheld.expect("not tracked yet")
+    }
+
+    /// Returns the uncertainty that an inspection reports for the activity of an instance.
+    fn lease_uncertainty(&self, id: &str) -> Option<LeaseUncertainty> {
+        let key = Self::key(id);
+        let instance = self.tables.instances.get(&key).expect("there");
+        let seq = *instance.activities.inline.keys().next().expect("scheduled");
+        let scheduled = instance
+            .activities
+            .inline
+            .values()
+            .next()
+            .expect("scheduled");
+        let at = (NodeId(1), self.now.into());
+        let status =
+            report::activity_status(&self.dispatcher, (&key, instance), (seq, scheduled), at);
+        status.expect("tracked").uncertainty
     }
 
     pub(super) fn take_over(
@@ -110,6 +127,30 @@ fn a_result_takes_over_its_lease_until_the_activity_is_handed_out_again() {
             assert_eq!(begun.is_some(), id == "a" && !again, "{id}, {again}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_inspection_shows_that_a_worker_may_no_longer_have_its_activity() {
+    let mut fixture = Fixture::new();
+    let stream = fixture.stream(10, None);
+    let lease = fixture.lease_activity("a", &stream);
+    assert_eq!(fixture.lease_uncertainty("a"), None);
+    fixture
+        .dispatcher
+        .leases
+        .doubt(lease.number, fixture.now, UNSEEN_MAX);
+    assert_eq!(
+        fixture.lease_uncertainty("a"),
+        Some(LeaseUncertainty::InDoubt)
+    );
+
+    assert!(fixture.stream_reconnects(stream.state.id).is_empty());
+    tokio::time::advance(RECONNECT_MAX / 2).await;
+    let awaited = LeaseUncertainty::Reconnecting(RECONNECT_MAX / 2);
+    assert_eq!(fixture.lease_uncertainty("a"), Some(awaited));
+    tokio::time::advance(RECONNECT_MAX / 2).await;
+    assert!(fixture.take_back_reconnecting().is_empty());
+    assert_eq!(fixture.lease_uncertainty("a"), None);
 }
 
 #[tokio::test(start_paused = true)]

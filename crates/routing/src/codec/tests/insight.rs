@@ -133,6 +133,13 @@ fn any_standing() -> impl Strategy<Value = ItemStatus> {
                         progress,
                     })
                 }),
+                uncertainty: match failed_deliveries % 5 {
+                    0 => Some(longhaul_dispatch::LeaseUncertainty::InDoubt),
+                    1 => Some(longhaul_dispatch::LeaseUncertainty::Reconnecting(
+                        std::time::Duration::from_millis(failed_deliveries.into()),
+                    )),
+                    _ => None,
+                },
                 is_taken_over: failed_deliveries % 2 == 1,
                 is_redelivered: failed_deliveries > 0,
                 hold: parked.then(|| longhaul_limiter::Hold {
