@@ -1,5 +1,6 @@
 """An activity starts once, although its worker is replaced or the nodes restart. All SDKs go through each operation together."""
 
+import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
@@ -150,3 +151,21 @@ class TestRestartOfOneNode(Restart):
 
 class TestRollingRestart(Restart):
     size, has_ids = 3, True
+
+
+@pytest.mark.parametrize("is_canceled", [False, True])
+def test_why_names_the_command_that_recovers_an_activity_whose_worker_ended_during_a_restart(tmp_path: Path, is_canceled: bool):
+    with teams_on(tmp_path, 1, ["python"], has_ids=True) as (nodes, [team]):
+        run = begin(team)
+        old = team.deploy()
+        nodes.restart()
+        old.kill()
+        run.release()
+        if is_canceled:
+            run.post("cancel")
+            run.reaches("stopping")
+        why = until(lambda: "has not reconnected" in (text := team.cli("instance why film")) and text, "why names the lost worker")
+        [advice] = set(re.findall(r"`(longhaul instance retry [^`]*)`", why))
+        team.server.prints(advice.removeprefix("longhaul "))
+        run.ends("Terminated" if is_canceled else "Completed")
+        assert (run.starts("render"), run.starts("undo-render")) == ((1, 1) if is_canceled else (2, 0))
