@@ -164,7 +164,7 @@ def test_why_names_the_command_that_recovers_an_activity_whose_worker_ended_duri
         if is_canceled:
             run.post("cancel")
             run.reaches("stopping")
-        why = until(lambda: "has not reconnected" in (text := team.cli("instance why film")) and text, "why names the lost worker")
+        why = until(lambda: "has not reconnected" in (text := team.cli("instance why film")) and text, "why names the cause")
         [advice] = set(re.findall(r"`(longhaul instance retry [^`]*)`", why))
         team.server.prints(advice.removeprefix("longhaul "))
         run.ends("Terminated" if is_canceled else "Completed")

@@ -119,7 +119,7 @@ def test_a_changed_field_is_named_but_a_key_from_the_data_is_not(tmp_path: Path)
         old, new = ({"Order": f"keyed:{it} event:go", "Globex": f"tenant:{it} event:go"} for it in (1, 2))
         with stage.deployed(PYTHON, old):
             # The input of an instance is the name of its orchestration.
-            for name, instance in zip(["Order", "Order", "Globex"], ORDERS):
+            for name, instance in zip(["Order", "Order", "Globex"], ORDERS, strict=False):
                 stage.start(name, instance)
                 stage.settle(instance)
         found = report(10, stage.endpoint, program=PYTHON, plan=new)
