@@ -65,30 +65,23 @@ class Load:
         self._lock = threading.Lock()
         self._client = DurableTaskSchedulerClient(**self._options)
         self._workers = [DurableTaskSchedulerWorker(**self._options) for _ in range(WORKERS)]
-        self._threads: list[threading.Thread] = []
+        self._threads = [threading.Thread(target=self._drive, args=(client,), daemon=True) for client in range(CLIENTS)]
 
     def __enter__(self) -> "Load":
         for worker in self._workers:
             worker.add_activity(double)
             worker.add_orchestrator(order)
             worker.start()
-        self._threads = [self._start_client(client, self._ending) for client in range(CLIENTS)]
+        for thread in self._threads:
+            thread.start()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self._ending.set()
-        deadline = time.monotonic() + END_WITHIN_S
         # After a failure, the cluster may be in a state in which nothing ends.
-        if error is None:
-            # A worker drops a result that is ready while no node is up. The nodes repeat that activity after two minutes if they have
-            # seen enough short runs of it, so traffic continues meanwhile.
-            others_ended = threading.Event()
-            last = self._start_client(CLIENTS, others_ended)
-            for thread in self._threads:
-                thread.join(max(0.0, deadline - time.monotonic()))
-            others_ended.set()
-            last.join(max(0.0, deadline - time.monotonic()))
-            self._threads.append(last)
+        deadline = time.monotonic() + (END_WITHIN_S if error is None else 0)
+        for thread in self._threads:
+            thread.join(max(0.0, deadline - time.monotonic()))
         unfinished = sum(thread.is_alive() for thread in self._threads)
         try:
             if error is None:
@@ -104,12 +97,7 @@ class Load:
         return (f"{self._prefix}: {len(self.started)} orchestrations, the longest took {self.longest_s:.1f} s, "
                 f"{len(self.failures)} failed calls {self.failures[:5]}")
 
-    def _start_client(self, client: int, ending: threading.Event) -> threading.Thread:
-        thread = threading.Thread(target=self._drive, args=(client, ending), daemon=True)
-        thread.start()
-        return thread
-
-    def _drive(self, client: int, ending: threading.Event) -> None:
+    def _drive(self, client: int) -> None:
         number = 0
         while True:
             number += 1
@@ -121,7 +109,7 @@ class Load:
             self._insist(lambda: self._client.wait_for_orchestration_completion(instance, timeout=60))
             with self._lock:
                 self.longest_s = max(self.longest_s, time.monotonic() - began)
-            if ending.wait(PAUSE_S):
+            if self._ending.wait(PAUSE_S):
                 return
 
     def _start(self, instance: str, number: int) -> None:

@@ -5,6 +5,9 @@
 //! therefore named by default only if the code writes it by itself: it must also come from a history with other data, which
 //! a [`Search`] finds, and [`Masked`] rules out that it comes from the words that had to stay. The key must also have changed
 //! in every affected instance.
+//!
+//! Only the input's own fields are named. An object inside it may be a map that the code fills from its configuration, such as a
+//! list of tenants, and no replay tells that from a record.
 
 mod entries;
 mod mask;
@@ -104,7 +107,7 @@ impl ChangedInput {
         self.described(path)
     }
 
-    /// Describes the change with `*` for each key that may be data.
+    /// Describes the change with only the outermost keys, and `*` for those that may be data.
     pub(crate) fn without_data(&self) -> String {
         let described = self.described(|segments| self.masked_path(segments));
         match self.has_removed_key {
@@ -114,11 +117,16 @@ impl ChangedInput {
     }
 
     fn masked_path(&self, segments: &[Segment]) -> String {
-        let Some(masked) = &self.masked else {
+        let elements = segments.iter().take_while(|it| **it == Segment::Element);
+        let (arrays, rest) = segments.split_at(elements.count());
+        let (Some(masked), [Segment::Key(key), ..]) = (&self.masked, rest) else {
             return String::new();
         };
-        let is_field = |key: &str| self.shared_keys.contains(key) && looks_like_name(key);
-        path(&masked.path(segments, is_field))
+        let is_field = self.shared_keys.contains(key)
+            && looks_like_name(key)
+            && masked.has_field(arrays.len(), key);
+        let shown = if is_field { key } else { HIDDEN_KEY };
+        format!("{}.{shown}", path(arrays))
     }
 
     fn described(&self, shown: impl Fn(&[Segment]) -> String) -> String {

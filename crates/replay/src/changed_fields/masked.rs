@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::mask::{is_short_number, substitute};
-use super::{HIDDEN_KEY, Segment};
 
 /// The input that a step gets without the data of its instance.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,33 +20,11 @@ pub(super) struct Masked {
 }
 
 impl Masked {
-    /// Returns the path with [`HIDDEN_KEY`] for each key that may be data, or that `is_field` rejects.
-    pub(super) fn path(
-        &self,
-        segments: &[Segment],
-        is_field: impl Fn(&str) -> bool,
-    ) -> Vec<Segment> {
-        // The values at the path so far, in the input and in each variant.
-        let inputs = std::iter::once(&self.input).chain(&self.variants);
-        let mut inputs = Vec::from_iter(inputs.map(|it| vec![it]));
-        let mut path = Vec::new();
-        for segment in segments {
-            let is_named = match segment {
-                Segment::Element => true,
-                Segment::Key(key) => {
-                    is_field(key.as_str()) && !self.may_be_data(key) && is_fixed(key, &inputs)
-                }
-            };
-            for values in &mut inputs {
-                *values = below(values, segment, is_named);
-            }
-            path.push(if is_named {
-                segment.clone()
-            } else {
-                Segment::Key(HIDDEN_KEY.to_owned())
-            });
-        }
-        path
+    /// Returns whether the code writes this key into the outermost objects of the input, below this many levels of arrays.
+    pub(super) fn has_field(&self, arrays: usize, key: &str) -> bool {
+        let fields = keys(&self.input, arrays);
+        let is_fixed = self.variants.iter().all(|it| keys(it, arrays) == fields);
+        fields.contains(key) && is_fixed && !self.may_be_data(key)
     }
 
     /// Returns whether a key of the input may come from a word in the history that the code was given.
@@ -86,30 +63,11 @@ fn snake_case(key: &str) -> String {
     words
 }
 
-/// Returns whether the objects of all inputs have the same keys, including this one.
-fn is_fixed(key: &str, inputs: &[Vec<&Value>]) -> bool {
-    let mut sets = inputs.iter().map(|it| keys(it));
-    let first = sets.next().unwrap_or_default();
-    first.contains(key) && sets.all(|it| it == first)
-}
-
-fn keys<'a>(values: &[&'a Value]) -> BTreeSet<&'a str> {
-    let objects = values.iter().copied().filter_map(Value::as_object);
-    objects
-        .flat_map(|it| it.keys())
-        .map(String::as_str)
-        .collect()
-}
-
-/// Returns the values one level further down. A hidden key stands for all keys.
-fn below<'a>(values: &[&'a Value], segment: &Segment, is_named: bool) -> Vec<&'a Value> {
-    let values = values.iter().copied();
-    match segment {
-        Segment::Element => values.filter_map(Value::as_array).flatten().collect(),
-        Segment::Key(key) if is_named => values.filter_map(|it| it.get(key.as_str())).collect(),
-        Segment::Key(_) => {
-            let objects = values.filter_map(Value::as_object);
-            objects.flat_map(|it| it.values()).collect()
-        }
+/// Returns the keys of the objects below this many levels of arrays.
+fn keys(value: &Value, arrays: usize) -> BTreeSet<&str> {
+    match (value, arrays) {
+        (Value::Object(object), 0) => object.keys().map(String::as_str).collect(),
+        (Value::Array(items), 1..) => items.iter().flat_map(|it| keys(it, arrays - 1)).collect(),
+        _ => BTreeSet::new(),
     }
 }

@@ -64,20 +64,27 @@ fn fields_of_the_code_are_named_for_a_single_instance() {
     };
     let old = input(&order, 1).expect("an input");
     let fields = named(&order, &old, |it| input(it, 2));
-    assert_eq!(fields, "by.*, items[].price, size");
+    assert_eq!(fields, "by, items, size");
 }
 
 #[test]
-fn a_field_is_named_below_a_key_of_a_map() {
+fn the_keys_of_a_map_from_the_configuration_are_hidden() {
+    let input = |limit: u32| {
+        let limits = json!({ "acmecorp": limit, "globex": { "daily": limit }, "initech": null });
+        json!({ "limits": limits, "rules": [{ "acmecorp": limit }] })
+    };
+    let fields = named(&json!("teapot"), &input(1), |_| Some(input(2)));
+    assert_eq!(fields, "limits, rules");
+}
+
+#[test]
+fn the_fields_of_an_argument_in_a_list_are_named() {
     let input = |it: &Value, vat: u32| {
-        Some(json!({ "lines": { it.as_str()?: { "vat": vat, reversed(it)?: vat } } }))
+        Some(json!([it, { "vat": vat, reversed(it)?: vat, "by": { "acmecorp": vat } }]))
     };
     let sku = json!("teapot");
     let old = input(&sku, 1).expect("an input");
-    assert_eq!(
-        named(&sku, &old, |it| input(it, 2)),
-        "lines.*.*, lines.*.vat"
-    );
+    assert_eq!(named(&sku, &old, |it| input(it, 2)), "[].*, [].by, [].vat");
 }
 
 #[test]
@@ -120,7 +127,7 @@ fn fields_that_the_code_reads_and_writes_are_named() {
         new["currency"] = json!("EUR");
         Some(new)
     });
-    assert_eq!(fields, "amount, currency, items[].card, page.size");
+    assert_eq!(fields, "amount, currency, items, page");
 }
 
 #[test]
@@ -142,12 +149,12 @@ fn a_known_key_of_a_map_is_hidden() {
     }
     #[rustfmt::skip]
     let cases: [(PassOn, &str); 6] = [
-        (map, "by.*"),
-        (|keys, limit| map(keys.iter().map(|it| it.to_uppercase()), limit), "by.*"),
-        (|keys, limit| map(keys.iter().filter_map(|it| reversed(&json!(it))), limit), "by.*"),
-        (|keys, limit| map(keys.into_iter().min(), limit), "by.*"),
-        (|keys, limit| map(keys.into_iter().max(), limit), "by.*"),
-        (|keys, limit| keys.into_iter().map(|it| map([it], limit)).collect(), "by[].*"),
+        (map, ""),
+        (|keys, limit| map(keys.iter().map(|it| it.to_uppercase()), limit), ""),
+        (|keys, limit| map(keys.iter().filter_map(|it| reversed(&json!(it))), limit), ""),
+        (|keys, limit| map(keys.into_iter().min(), limit), ""),
+        (|keys, limit| map(keys.into_iter().max(), limit), ""),
+        (|keys, limit| keys.into_iter().map(|it| map([it], limit)).collect(), "[].*"),
     ];
     let limits = json!({ "globex": 5 });
     for received in [limits.clone(), json!(limits.to_string())] {
@@ -159,7 +166,7 @@ fn a_known_key_of_a_map_is_hidden() {
                 };
                 limits.get("globex")?;
                 let keys = Vec::from_iter(limits.as_object()?.keys().cloned());
-                Some(json!({ "by": pass_on(keys, limit) }))
+                Some(pass_on(keys, limit))
             };
             let old = input(&received, 1).expect("an input");
             assert_eq!(named(&received, &old, |it| input(it, 2)), expected);
@@ -184,7 +191,7 @@ fn a_strict_record_is_named_but_a_validated_map_in_it_is_not() {
         let limits = doubled(&it["limits"], &["globex", "initech"])?;
         (it.as_object()?.len() == 2).then(|| json!({ "amount": amount, "limits": limits }))
     });
-    assert_eq!(fields, "amount, limits.*");
+    assert_eq!(fields, "amount, limits");
 }
 
 #[test]
@@ -332,7 +339,7 @@ fn a_field_is_named_after_many_changed_elements() {
         json!({ "items": items, "total": price })
     };
     let fields = named(&json!("zebrafish"), &input(1), |_| Some(input(2)));
-    assert_eq!(fields, "items[].price, total");
+    assert_eq!(fields, "items, total");
 }
 
 #[test]
