@@ -237,7 +237,7 @@ impl Lease {
         if self.has_effects() {
             stream
                 .run_times
-                .record(self, now.since(self.since), has_failed);
+                .record(self, now.since(self.since), !has_failed);
         }
         if self.delivery.is_of_fan_out {
             let mut short = stream.short_activities.lock();

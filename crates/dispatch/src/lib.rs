@@ -75,7 +75,7 @@ pub use heartbeats::{Heartbeat, HeartbeatSender, LastHeartbeat};
 pub use holds::Holds;
 pub use idle_check::{IdleCheck, IdleStream, IdleTransport, MissedWork, WaitingClass};
 use lease::batch_limits::BatchLimits;
-pub use lease::doubt::{RunName, RunTimes, Runs};
+pub use lease::doubt::{RunName, RunTimes, Runs, STOP_WAIT_MIN};
 pub use lease::history_fetch::HistoryFetch;
 pub use lease::redelivery_policy::RedeliveryPolicy;
 pub use lease::suspicion::Suspicion;

@@ -339,11 +339,10 @@ impl GrpcPort {
         if has_others {
             // Some workers end their stream at GOAWAY although they are still running items.
             node.router.announce_stop().await;
-            self.server.send_away().send();
         }
         let finished = async {
             if has_others {
-                tokio::time::sleep(linger).await;
+                self.send_clients_away(streams, linger).await;
             }
             while streams.out() > 0 {
                 tokio::time::sleep(GRACE_POLL).await;
@@ -379,6 +378,21 @@ impl GrpcPort {
         // The controller may have moved leaderships back to this node meanwhile.
         let given_back = timeout(GOAWAY_TIMEOUT, node.hand_over());
         let ((), _) = tokio::join!(self.server.stop(GOAWAY_TIMEOUT), given_back);
+    }
+
+    /// Sends GOAWAY on all connections, and returns after `linger`. A worker keeps its connection until it has finished its items, or
+    /// until then: it would drop their results if it could not open another one, as when all nodes stop.
+    async fn send_clients_away(&self, streams: &WorkerStreams, linger: Duration) {
+        let until = tokio::time::Instant::now() + linger;
+        let mut kept = self.server.send_away().send_except(streams.connections());
+        while !kept.is_empty() && tokio::time::Instant::now() < until {
+            tokio::time::sleep(GRACE_POLL).await;
+            // A draining stream ends with its last item.
+            let open = streams.connections();
+            kept.retain(|number, _| open.contains(number));
+        }
+        drop(kept);
+        tokio::time::sleep_until(until).await;
     }
 }
 

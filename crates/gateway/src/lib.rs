@@ -22,3 +22,4 @@ pub mod tls;
 mod wrong_port;
 
 pub use gateway::{BoundGateway, GOAWAY_TIMEOUT, Gateway, GrpcPort};
+pub use longhaul_dispatch::STOP_WAIT_MIN;

@@ -25,7 +25,7 @@ use crate::http_api::{self, ServedApi};
 use crate::node_file;
 
 /// [`ServerSetup::linger`] of a server that runs as a process of its own.
-pub(crate) const LINGER: Duration = Duration::from_secs(3);
+pub(crate) const LINGER: Duration = longhaul_gateway::STOP_WAIT_MIN;
 /// [`ServerSetup::grace`] of a server whose data is kept. Docker kills a process after 10 s.
 const GRACE: Duration = Duration::from_secs(5);
 /// [`ServerSetup::close_timeout`] of a process that ends afterwards.

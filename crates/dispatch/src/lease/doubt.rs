@@ -16,6 +16,15 @@ use crate::{RECONNECT_MAX, WorkKind};
 /// How long a lease stays in doubt at most after a restart, if its worker has a name.
 pub(crate) const NAMED_DOUBT_MAX: Duration = Duration::from_secs(60 * 60);
 
+/// The same for an item that was on its way when its worker closed the stream. The end of the connection usually comes first.
+pub(crate) const CLOSED_DOUBT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How long a stopping node waits at least for running items. So an item that is in doubt after a restart has taken longer.
+pub const STOP_WAIT_MIN: Duration = Duration::from_secs(3);
+
+/// How many shorter runs say as much about such an item as one run that was as long.
+const SHORT_RUNS_PER_LONG: u32 = 100;
+
 /// How many times longer than the longest recorded run an item in doubt may take.
 const MARGIN: u32 = 4;
 
@@ -42,14 +51,20 @@ pub type RunName = (HubId, WorkKind, Arc<str>);
 pub struct Runs {
     /// The number of the successful ones.
     pub count: u32,
+    /// How many of these took at least [`STOP_WAIT_MIN`].
+    pub long_count: u32,
     /// The duration of the longest one.
     pub longest: Duration,
 }
 
 impl Runs {
-    /// Returns how long another run may plausibly take, up to `max`. A few runs prove little, so each one only halves the limit.
-    fn limit(self, max: Duration) -> Duration {
-        let unproven = max / 2_u32.saturating_pow(self.count);
+    /// Returns how long another run may plausibly take, up to `max`. A few runs prove little, so each similar one only halves the limit.
+    fn limit(self, has_outlasted_stop: bool, max: Duration) -> Duration {
+        let similar = match has_outlasted_stop {
+            true => self.long_count.max(self.count / SHORT_RUNS_PER_LONG),
+            false => self.count,
+        };
+        let unproven = max / 2_u32.saturating_pow(similar);
         let proven = self.longest.saturating_mul(MARGIN).max(RECONNECT_MAX);
         proven.max(unproven).min(max)
     }
@@ -66,6 +81,7 @@ impl RunTimes {
         if names.len() < NAMES_MAX || names.contains_key(&name) {
             let runs = names.entry(name).or_default();
             runs.count = runs.count.saturating_add(more.count);
+            runs.long_count = runs.long_count.saturating_add(more.long_count);
             runs.longest = runs.longest.max(more.longest);
         }
     }
@@ -76,19 +92,27 @@ impl RunTimes {
         self.0.lock().clone()
     }
 
-    /// Records the run of an activity or a batch.
-    pub(super) fn record(&self, lease: &Lease, longest: Duration, has_failed: bool) {
+    /// Records the run of an activity or a batch, or the part of it that has passed.
+    pub(super) fn record(&self, lease: &Lease, longest: Duration, has_succeeded: bool) {
         // A failure may have cut the run short, and one under a lease of an earlier leader has taken longer than this leader knows.
-        let count = (!has_failed && lease.delivery.waited.is_some()).into();
+        let is_counted = has_succeeded && lease.delivery.waited.is_some();
+        let run = Runs {
+            count: is_counted.into(),
+            long_count: (is_counted && longest >= STOP_WAIT_MIN).into(),
+            longest,
+        };
         for name in lease.run_names() {
-            self.add(name, Runs { count, longest });
+            self.add(name, run);
         }
     }
 
     /// Returns how long the item of a lease may plausibly take, up to `max`.
     pub(super) fn limit(&self, lease: &Lease, max: Duration) -> Duration {
+        let doubt = lease.doubt.as_ref();
+        let has_outlasted_stop = doubt.is_none_or(|it| it.max != CLOSED_DOUBT_MAX);
         let names = self.0.lock();
-        let limit = |name: RunName| names.get(&name).copied().unwrap_or_default().limit(max);
+        let runs = |name: RunName| names.get(&name).copied().unwrap_or_default();
+        let limit = |name| runs(name).limit(has_outlasted_stop, max);
         lease.run_names().map(limit).max().unwrap_or(max)
     }
 }
@@ -111,11 +135,8 @@ impl Lease {
     /// Records how long its item has run so far, because its stream or its leader goes away. Otherwise, only the shorter runs of its
     /// name would limit its doubt.
     pub(crate) fn record_unfinished_run(&self, now: Timestamp) {
-        let longest = now.since(self.since);
         if let Some(stream) = self.stream().filter(|_| self.has_effects()) {
-            for name in self.run_names() {
-                stream.run_times.add(name, Runs { count: 0, longest });
-            }
+            stream.run_times.record(self, now.since(self.since), false);
         }
     }
 
@@ -168,7 +189,7 @@ mod tests {
     fn short_operations_do_not_limit_the_other_operations_of_their_entity() {
         let (run_times, max) = (RunTimes::default(), RECONNECT_MAX * 30);
         for _ in 0..5 {
-            run_times.record(&batch(&["get", "add"]), Duration::ZERO, false);
+            run_times.record(&batch(&["get", "add"]), STOP_WAIT_MIN, true);
         }
         let limit = |operations: &[&str]| run_times.limit(&batch(operations), max);
         assert_eq!(limit(&["add"]), RECONNECT_MAX);

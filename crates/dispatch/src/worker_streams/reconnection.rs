@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{WorkerStream, WorkerStreams};
-use crate::lease::doubt::NAMED_DOUBT_MAX;
+use crate::lease::doubt::{CLOSED_DOUBT_MAX, NAMED_DOUBT_MAX};
 use crate::{
     LeaseHolder, RECONNECT_MAX, RunTimes, StreamLease, StreamState, Takeover, UNSEEN_MAX,
     WorkerIdentity,
@@ -24,9 +24,6 @@ use crate::{
 /// How long a lease stays [in doubt](crate::lease::doubt) at most, if its worker sends no earlier results once it has reconnected. A
 /// result that it has sent meanwhile may still be on its way.
 const IDLE_DOUBT_MAX: Duration = Duration::from_secs(5);
-
-/// The same for an item that was on its way when its worker closed the stream. The end of the connection usually comes first.
-const CLOSED_DOUBT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// When an SDK opens a new stream after its stream has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +93,13 @@ impl WorkerStreams {
         self.0
             .are_undisturbed
             .store(are_undisturbed, Ordering::SeqCst);
+    }
+
+    /// Returns the numbers of the connections on which workers have streams.
+    #[must_use]
+    pub fn connections(&self) -> HashSet<u64> {
+        let states = self.states();
+        HashSet::from_iter(states.iter().filter_map(|it| it.connection.get().copied()))
     }
 
     /// Returns whether the stop of this node may be the reason why a stream ends now.

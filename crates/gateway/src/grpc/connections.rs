@@ -1,5 +1,6 @@
 //! Accepts connections, serves them within limits, and ends them in two steps.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 
@@ -87,7 +88,7 @@ pub struct GrpcServer {
     /// Cancelled to close connections in the middle of their calls.
     cut: CancellationToken,
     /// Notified to send GOAWAY on the open connections.
-    away: Arc<watch::Sender<()>>,
+    away: Arc<watch::Sender<Kept>>,
 }
 
 /// The other end of a connection.
@@ -150,18 +151,35 @@ struct Acceptor<F> {
     jobs: TaskTracker,
     closing: CancellationToken,
     cut: CancellationToken,
-    away: Arc<watch::Sender<()>>,
+    away: Arc<watch::Sender<Kept>>,
 }
+
+/// The connections that get their GOAWAY only once their token is cancelled, by number.
+type Kept = HashMap<u64, CancellationToken>;
 
 /// Sends the clients of a server to other nodes. Clones refer to the same server.
 #[derive(Clone, Debug)]
-pub struct SendAway(Arc<watch::Sender<()>>);
+pub struct SendAway(Arc<watch::Sender<Kept>>);
 
 impl SendAway {
     /// Sends GOAWAY on all open connections: calls in progress continue, and clients open new connections for further
     /// calls. New connections are accepted.
     pub fn send(&self) {
-        self.0.send_replace(());
+        self.send_except([]);
+    }
+
+    /// Does the same, but delays GOAWAY on each of the `kept` connections until its guard is dropped.
+    pub(crate) fn send_except(
+        &self,
+        kept: impl IntoIterator<Item = u64>,
+    ) -> HashMap<u64, DropGuard> {
+        let kept = Kept::from_iter(kept.into_iter().map(|it| (it, CancellationToken::new())));
+        let guards = kept
+            .iter()
+            .map(|(number, it)| (*number, it.clone().drop_guard()));
+        let guards = guards.collect();
+        self.0.send_replace(kept);
+        guards
     }
 }
 
@@ -377,6 +395,7 @@ where
             };
             let Some(first) = first else { return };
             let mut serving = Connection {
+                number,
                 certificate: None,
                 connections,
                 closing,
@@ -433,9 +452,10 @@ fn close(socket: TcpListener) -> Vec<(TcpStream, SocketAddr)> {
 
 /// A connection whose transport is known.
 struct Connection<L> {
+    number: u64,
     connections: auto::Builder<TokioExecutor>,
     closing: CancellationToken,
-    away: watch::Receiver<()>,
+    away: watch::Receiver<Kept>,
     first_call_by: Instant,
     certificate: Option<Arc<ClientCertificate>>,
     /// Resolves when the client is lost.
@@ -465,10 +485,17 @@ impl<L: Future<Output = Lost>> Connection<L> {
         });
         let connection = self.connections.serve_connection(io, service);
         tokio::pin!(connection);
+        let is_sent_away = async {
+            let _ = self.away.changed().await;
+            let kept = self.away.borrow().get(&self.number).cloned();
+            if let Some(kept) = kept {
+                kept.cancelled().await;
+            }
+        };
         let goes_away = async {
             tokio::select! {
                 () = self.closing.cancelled() => {}
-                _ = self.away.changed() => {}
+                () = is_sent_away => {}
                 Some(()) = futures::future::OptionFuture::from(self.certificate.as_ref().map(|it| it.expiry())) => {}
             }
             if !was_called.load(Ordering::Relaxed) {

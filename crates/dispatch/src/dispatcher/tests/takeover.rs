@@ -217,23 +217,33 @@ fn a_returned_lease_stays_in_doubt_under_the_next_leader_and_ends_without_a_conf
 }
 
 #[test]
-fn each_recorded_run_halves_a_doubt_down_to_four_times_the_longest_run() {
+fn each_similar_run_halves_a_doubt_down_to_four_times_the_longest_run() {
     let second = Duration::from_secs(1);
-    // The number of runs, the longest one, and the limit, both in seconds.
+    // The number of runs and of long ones, the longest one, and the limit, both in seconds.
     let cases = [
-        (1, 0, 1_800),
-        (4, 0, 225),
-        (5, 0, 120),
-        (u32::MAX, 0, 120),
-        (10, 60, 240),
-        (10, 1_000, 3_600),
+        (1, 1, 5, 1_800),
+        (4, 4, 5, 225),
+        (5, 5, 5, 120),
+        (99, 0, 0, 3_600),
+        (100, 0, 0, 1_800),
+        (500, 0, 0, 120),
+        (u32::MAX, 0, 0, 120),
+        (10, 10, 60, 240),
+        (10, 10, 1_000, 3_600),
     ];
-    for (count, longest, limit) in cases {
+    for (count, long_count, longest, limit) in cases {
         let mut fixture = Fixture::new();
         let (_, stream) = fixture.return_to_new_stream();
         let (name, longest) = ((HUB, WorkKind::Activity, "X".into()), longest * second);
         let run_times = fixture.worker_streams.run_times();
-        run_times.add(name, Runs { count, longest });
+        run_times.add(
+            name,
+            Runs {
+                count,
+                long_count,
+                longest,
+            },
+        );
         let is_early = fixture.loses_item_after((limit - 1) * second, &stream);
         assert!(!is_early, "{count} runs");
         assert!(fixture.loses_item_after(second, &stream), "{count} runs");
@@ -247,7 +257,14 @@ fn a_doubt_lasts_longer_for_an_activity_that_has_outlasted_the_recorded_runs() {
     let (old, new) = (fixture.stream(10, None), fixture.stream(1, None));
     let (name, count, longest) = ((HUB, WorkKind::Activity, "X".into()), 10, minute / 10);
     let run_times = fixture.worker_streams.run_times();
-    run_times.add(name, Runs { count, longest });
+    run_times.add(
+        name,
+        Runs {
+            count,
+            long_count: count,
+            longest,
+        },
+    );
     fixture.lease_activity("a", &old);
     assert!(!fixture.loses_item_after(3 * minute, &old));
     let lease = StreamLease {
@@ -310,8 +327,15 @@ fn short_and_long_runs_are_recorded() {
         fixture.finish(lease);
     }
     let runs = Vec::from_iter(fixture.worker_streams.run_times().all().into_values());
-    let (count, longest) = (3, HOUR);
-    assert_eq!(runs, [Runs { count, longest }]);
+    let (count, long_count, longest) = (3, 1, HOUR);
+    assert_eq!(
+        runs,
+        [Runs {
+            count,
+            long_count,
+            longest
+        }]
+    );
 }
 
 #[test]

@@ -20,6 +20,7 @@ pub fn encode_stored_leases(streams: &WorkerStreams) -> Option<Vec<u8>> {
         kind: kind as u32,
         name: name.to_string(),
         count: runs.count,
+        long_count: runs.long_count,
         longest_millis: u64::try_from(runs.longest.as_millis()).unwrap_or(u64::MAX),
     });
     let runs = runs.collect();
@@ -39,8 +40,12 @@ fn restore(streams: &WorkerStreams, stored: &[u8]) -> Result<(), Malformed> {
     streams.leases().add(reconnecting_from_wire(stored.leases)?);
     for it in stored.runs {
         let name = (HubId(it.hub_id), kind_of(it.kind)?, it.name.into());
-        let (count, longest) = (it.count, Duration::from_millis(it.longest_millis));
-        streams.run_times().add(name, Runs { count, longest });
+        let runs = Runs {
+            count: it.count,
+            long_count: it.long_count,
+            longest: Duration::from_millis(it.longest_millis),
+        };
+        streams.run_times().add(name, runs);
     }
     Ok(())
 }

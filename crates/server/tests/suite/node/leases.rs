@@ -13,9 +13,11 @@ use longhaul_proto::sidecar::{
     history_event::EventType,
 };
 use longhaul_server::server::Server;
+use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
+use crate::node::scaling::start_lingering_cluster;
 use crate::node::support::{channel, new_dir, start_with_grace};
 
 /// A worker with a connection of its own, and one slot for activities.
@@ -26,7 +28,26 @@ struct Worker {
 
 impl Worker {
     async fn connect(node: &Server, name: &'static str, agent: &'static str) -> Self {
-        let mut stub = Stub::new(channel(node).await);
+        Self::open(channel(node).await, name, agent).await
+    }
+
+    /// Connects a worker that cannot open a second connection.
+    async fn connect_once(node: &Server, name: &'static str) -> Self {
+        let port = node.ports().grpc.port;
+        let socket = TcpListener::bind(("127.0.0.1", 0)).await.expect("a port");
+        let url = format!("http://{}", socket.local_addr().expect("bound"));
+        tokio::spawn(async move {
+            let (mut worker, _) = socket.accept().await?;
+            drop(socket);
+            let mut node = TcpStream::connect(("127.0.0.1", port)).await?;
+            tokio::io::copy_bidirectional(&mut worker, &mut node).await
+        });
+        let endpoint = Channel::from_shared(url).expect("a valid URL");
+        Self::open(endpoint.connect().await.expect("listening"), name, "test").await
+    }
+
+    async fn open(channel: Channel, name: &'static str, agent: &'static str) -> Self {
+        let mut stub = Stub::new(channel);
         let mut request = Request::new(GetWorkItemsRequest {
             max_concurrent_activity_work_items: 1,
             max_concurrent_entity_work_items: 10,
@@ -90,6 +111,13 @@ impl Worker {
         let id = instance.expect("an instance").instance_id.as_str();
         assert!(ids.contains(&id), "{id}");
         token
+    }
+
+    /// Returns once its calls need another connection.
+    async fn until_sent_away(&mut self) {
+        while self.stub.hello(()).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     /// Sends the result of an activity, or a failure for `None`.
@@ -218,4 +246,26 @@ async fn only_a_successful_result_of_a_superseded_delivery_counts() {
     second.finish(&new, Some("second")).await;
     assert_eq!(results(&second.next().await.0), [Some("first")]);
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_worker_keeps_its_connection_while_its_node_sends_the_others_away() {
+    let dirs = [new_dir(), new_dir(), new_dir()];
+    let mut nodes = start_lingering_cluster(&dirs, Duration::from_secs(15)).await;
+    let node = nodes.remove(0);
+    let mut busy = Worker::connect_once(&node, "busy").await;
+    busy.schedule("a").await;
+    let activity = busy.activity_of(&["a"]).await;
+    let mut idle = Worker::connect_once(&node, "idle").await;
+    let finishes = async move {
+        idle.until_sent_away().await;
+        busy.finish(&activity, Some("done")).await;
+        busy.until_sent_away().await;
+    };
+    tokio::join!(node.stop(), finishes);
+
+    let mut other = Worker::connect(&nodes[0], "other", "test").await;
+    assert_eq!(results(&other.next().await.0), [Some("done")]);
+    drop(other);
+    futures::future::join_all(nodes.into_iter().map(Server::stop)).await;
 }

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::node::support::{
-    channel, complete_turn, connect_to, new_dir, next_turn, start, start_in,
+    channel, complete_turn, connect_to, new_dir, next_turn, setup, start, start_in,
 };
 
 /// Far longer than any step of the tests takes.
@@ -187,6 +187,14 @@ async fn wrong_triggers_are_rejected_with_what_to_change() {
 
 /// Starts three nodes that are one cluster.
 pub(super) async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> {
+    start_lingering_cluster(dirs, Duration::ZERO).await
+}
+
+/// Starts three nodes, of which the first has this `linger`.
+pub(super) async fn start_lingering_cluster(
+    dirs: &[tempfile::TempDir; 3],
+    mut linger: Duration,
+) -> Vec<Server> {
     let mut held = Vec::new();
     let mut peers = Vec::new();
     for nth in 1..=dirs.len() {
@@ -204,12 +212,16 @@ pub(super) async fn start_cluster(dirs: &[tempfile::TempDir; 3]) -> Vec<Server> 
     drop(held);
     let nodes = dirs.iter().zip(&peers).map(|(dir, peer)| {
         let peers = peers.clone();
-        start(dir, move |config: &mut Config| {
+        let setup = setup(dir, move |config: &mut Config| {
             config.cluster.name = Label(Some(peer.name.clone()));
             config.listen.peers = OptionalAddress::On(peer.address.clone());
             config.cluster.peers = peers;
             config.cluster.replicas = 3;
-        })
+        });
+        let mut setup = setup.expect("valid");
+        setup.linger = std::mem::take(&mut linger);
+        setup.grace = setup.grace.max(setup.linger);
+        Server::start(setup)
     });
     try_join_all(nodes).await.expect("they form a cluster")
 }

@@ -40,7 +40,10 @@ pub(crate) async fn start_with_grace(dir: &TempDir, grace: Duration) -> Server {
     started.expect("starts")
 }
 
-fn setup(dir: &TempDir, change: impl FnOnce(&mut Config)) -> anyhow::Result<ServerSetup> {
+pub(crate) fn setup(
+    dir: &TempDir,
+    change: impl FnOnce(&mut Config),
+) -> anyhow::Result<ServerSetup> {
     let mut config = Config::dev();
     config.node.data_dir = dir.path().join("data");
     config.listen.grpc.port = 0;
