@@ -306,7 +306,7 @@ def test_the_notes_say_that_a_restore_starts_paused(resume: bool):
 
 
 def test_a_restore_ends_with_its_url():
-    assert node_pod(render(restore={"url": "", "at": "2026-12-25T09:14:00Z", "paused": True})) == node_pod(render(restore={}))
+    assert node_pod(render(restore={"url": "", "at": "2026-12-25T09:14:00Z", "resume": True})) == node_pod(render(restore={}))
 
 
 @pytest.mark.parametrize(("standby", "arguments"), [({}, [BUCKET]),

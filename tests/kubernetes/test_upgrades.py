@@ -68,7 +68,7 @@ def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_
     image = released_image()
     release = Release("longhaul-helm", namespace)
     run("helm", "install", release.name, str(RELEASED_CHARTS[PREVIOUS]), "--wait",
-        "--set=replicaCount=1,queues.default.payments.concurrency=5", within=CHANGE_WITHIN_S)
+        "--set=replicaCount=1,queues.default.payments.concurrency=5,stopping.activities=60", within=CHANGE_WITHIN_S)
     release.longhaul("key", "create", "shop", "--role=contributor")
 
     def state() -> tuple[str, bool, dict[str, Any]]:
@@ -79,8 +79,11 @@ def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_
 
     kept = (True, {"payments": {"concurrency": 5}})
     assert state() == (image, *kept)
-    notes = run("helm", "upgrade", release.name, str(CHART), "--reset-then-reuse-values", "--wait",
-                f"--set-string=config.node.compatible_with={COMPATIBLE_WITH}", within=CHANGE_WITHIN_S)
+    # The changelog's step for a value that was removed.
+    values = json.loads(run("helm", "get", "values", release.name, "--output=json"))
+    del values["stopping"]["activities"]
+    notes = run("helm", "upgrade", release.name, str(CHART), "--values=-", "--wait",
+                f"--set-string=config.node.compatible_with={COMPATIBLE_WITH}", given=json.dumps(values), within=CHANGE_WITHIN_S)
     assert state() == (f"longhaul:{VERSION}", *kept)
     # Clients without TLS and scrapers without a key keep their access, also after further upgrades, until the advice is followed.
     advice = ["tls.mode=required", "auth.anonymousMetrics=false"]

@@ -39,7 +39,7 @@
 
 {{- /* `true` if the release is a standby, and otherwise nothing. */}}
 {{- define "longhaul.isStandby" -}}
-{{ if (default dict .Values.standby).enabled }}true{{ end }}
+{{ if .Values.standby.enabled }}true{{ end }}
 {{- end }}
 
 {{- /* The arguments of a node's main container. */}}

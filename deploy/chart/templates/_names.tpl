@@ -17,7 +17,6 @@ app.kubernetes.io/name: {{ include "longhaul.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{- /* `helm upgrade --reuse-values` keeps the defaults of the older chart, so each value added after 0.2.0 may be absent. */}}
 {{- define "longhaul.commonLabels" -}}
 {{- range $key := list "name" "instance" "component" -}}
   {{- if hasKey (default dict $.Values.commonLabels) (print "app.kubernetes.io/" $key) -}}
