@@ -23,6 +23,9 @@ use crate::{Claimed, EncodedItem, Introduction, StreamSpec, StreamState, Urgency
 /// too short to be noticed.
 const SHARE_PAUSE: Duration = Duration::from_millis(1);
 
+/// How often a stream of a draining node checks its leases between two leaders. They take no slots then, so their end wakes nothing.
+const DRAIN_POLL: Duration = Duration::from_millis(10);
+
 /// By how much longer the work of another node must have waited to go first. Work of this node needs no messages between nodes.
 const HEAD_START: Duration = Duration::from_millis(100);
 
@@ -33,7 +36,7 @@ pub struct WorkerStream {
     pub(crate) state: Arc<StreamState>,
     pub(super) worker_streams: WorkerStreams,
     pub(super) claimed: VecDeque<Claimed>,
-    /// Runs after items were left to other streams.
+    /// Runs after items were left to other streams, and for [`DRAIN_POLL`].
     pub(super) pause: Option<Pin<Box<Sleep>>>,
     pub(super) remote_suspects: RemoteSuspects,
     /// Wakes the stream for the rest of a [fan-out](crate::fan_out) that it has left to other streams.
@@ -163,11 +166,14 @@ impl WorkerStream {
             return Poll::Ready(Some(Claimed::Encoded(item)));
         }
         if self.worker_streams.is_draining() {
-            return if self.state.out() == 0 {
-                Poll::Ready(None)
-            } else {
-                Poll::Pending
-            };
+            if self.state.out() > 0 {
+                return Poll::Pending;
+            }
+            if !self.has_items_with_effects() {
+                return Poll::Ready(None);
+            }
+            self.pause = Some(begin_pause(DRAIN_POLL, cx));
+            return Poll::Pending;
         }
         if self.state.has_recovered() {
             return Poll::Ready(None);

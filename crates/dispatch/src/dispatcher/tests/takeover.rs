@@ -483,3 +483,23 @@ fn the_result_tells_whether_a_worker_may_have_had_the_activity_before() {
         assert_eq!(activity.is_redelivered, before != "nothing", "{before}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_of_a_draining_node_outlasts_the_leader_of_its_activity() {
+    let mut fixture = Fixture::new();
+    let mut stream = fixture.stream(1, None);
+    fixture.lease_activity("a", &stream);
+    fixture.worker_streams.drain();
+    let known = fixture.worker_streams.leases().clone();
+    fixture.dispatcher.release_all(|leases| known.add(leases));
+    let mut end =
+        tokio::spawn(async move { futures::StreamExt::next(&mut stream).await.is_none() });
+    let early = tokio::time::timeout(Duration::from_secs(1), &mut end).await;
+    assert!(early.is_err(), "its worker is still busy");
+
+    for lease in known.all() {
+        known.note_response(lease.id);
+    }
+    let ended = tokio::time::timeout(Duration::from_secs(1), end).await;
+    assert!(ended.expect("woken").expect("no panic"));
+}
