@@ -172,7 +172,7 @@ impl Node {
             machine.clock.wait_for_others();
         }
         let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &files);
-        stored_leases::restore(&data.leases_file(), partitions.worker_streams());
+        let pending = stored_leases::restore(&data.leases_file(), partitions.worker_streams());
         let payload_limits = payload_limits::follow(&catalog, &partitions);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
         let router = Router::new(RouterSetup {
@@ -252,6 +252,8 @@ impl Node {
             links,
         };
         node.background = Background::start(config, &node, data, member.calls.clone());
+        let sending = tokio::spawn(node.router.clone().send_again(pending));
+        node.background.add(AbortOnDropHandle::new(sending));
         let recording = node.hubs.clone().record_retention(id, setup.sets_retention);
         node.background
             .add(AbortOnDropHandle::new(tokio::spawn(recording)));
@@ -348,7 +350,7 @@ impl Node {
 
     /// Stores the leases of workers, finishes the commands in progress, writes a last checkpoint and closes the log.
     pub async fn stop(self) {
-        stored_leases::store(&self.leases_file, self.partitions.worker_streams());
+        stored_leases::store(&self.leases_file, &self.router);
         self.led.upload_log(LAST_UPLOAD_TIMEOUT).await;
         self.background.stop().await;
         self.following.abort();

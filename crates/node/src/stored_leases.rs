@@ -4,11 +4,12 @@
 use longhaul_cluster::durable_file::DurableFile;
 use longhaul_dispatch::WorkerStreams;
 use longhaul_routing::claims::{encode_stored_leases, restore_leases};
+use longhaul_routing::{PendingResult, Router};
 
-/// Stores the leases, if the node has told its workers to reconnect.
-pub(crate) fn store(file: &DurableFile, streams: &WorkerStreams) {
-    if streams.is_draining()
-        && let Some(leases) = encode_stored_leases(streams)
+/// Stores the leases and the pending results, if the node has told its workers to reconnect.
+pub(crate) fn store(file: &DurableFile, router: &Router) {
+    if router.worker_streams().is_draining()
+        && let Some(leases) = encode_stored_leases(router)
         && let Err(error) = file.replace(&leases)
     {
         tracing::warn!(%error, "could not store the leases of workers; their running work may be repeated after the next start");
@@ -16,18 +17,20 @@ pub(crate) fn store(file: &DurableFile, streams: &WorkerStreams) {
 }
 
 /// Restores the leases, and empties the file, because they are outdated after a later crash. Must be called before any replica starts.
-pub(crate) fn restore(file: &DurableFile, streams: &WorkerStreams) {
+/// Returns the results that were pending.
+pub(crate) fn restore(file: &DurableFile, streams: &WorkerStreams) -> Vec<PendingResult> {
     let restored = file.read().map_err(|it| it.to_string()).and_then(|stored| {
         let Some(stored) = stored.filter(|it| !it.is_empty()) else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let restored = restore_leases(streams, &stored);
         file.replace(&[]).map_err(|it| it.to_string()).and(restored)
     });
-    if let Err(error) = restored {
+    restored.unwrap_or_else(|error| {
         tracing::warn!(
             error,
             "could not restore the leases of workers; their running work may be repeated"
         );
-    }
+        Vec::new()
+    })
 }

@@ -33,6 +33,7 @@ mod leader_cache;
 mod locks;
 mod outbox_transport;
 mod partition_client;
+mod pending_results;
 mod request_handler;
 mod retry;
 mod rewinds;
@@ -52,6 +53,7 @@ pub use descendants::TreeObstacle;
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
 pub use partition_client::PartitionClient;
+pub use pending_results::{PendingGuard, PendingResult};
 pub use rewinds::{
     AdvisedRewind, CheckedRewind, Compensations, Descendant, Descendants, Hazard, Parent,
     RewindPreview, RewindRejection,

@@ -3,6 +3,7 @@
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, try_join};
+use longhaul_dispatch::WorkKind;
 use longhaul_partition::Partition;
 use longhaul_peer::{RpcEndpoint, RpcError};
 use longhaul_types::{HashRange, NodeId, PartitionId};
@@ -10,8 +11,10 @@ use tokio::time::Instant;
 
 use crate::calls::{Call, Leader, Target};
 use crate::codec;
+use crate::completions::ForwardedCompletion;
 use crate::errors::Failure;
 use crate::leader_cache::Route;
+use crate::pending_results::{PendingGuard, PendingResult};
 use crate::request_handler::{CALL, CALL_TO_PASS_ON, no_response};
 use crate::retry::{RetryDecision, RetryLimit, RetryState};
 use crate::router::{Cluster, Router};
@@ -92,6 +95,20 @@ impl PartitionClient {
         let range = partition.range();
         let outcome = read(&partition).await;
         (partition.range() == range && self.is_at(&partition)).then_some(outcome)
+    }
+
+    /// Keeps a result while it is being committed, in case this node stops meanwhile. Turns need not be kept, because the next leader
+    /// offers them again.
+    #[must_use]
+    pub fn keep_pending(&self, completion: &ForwardedCompletion) -> Option<PendingGuard<'_>> {
+        let Scope::Range(range) = self.scope else {
+            return None;
+        };
+        (completion.kind.work_kind() != WorkKind::Orchestration).then(|| {
+            let completion = completion.clone();
+            self.router
+                .keep_pending(PendingResult { range, completion })
+        })
     }
 
     fn has_other_nodes(&self) -> bool {

@@ -22,6 +22,7 @@ use crate::held_entities::HeldEntityReports;
 use crate::idle_check::IdleRequests;
 use crate::leader_cache::{LeaderCache, Replicas};
 use crate::partition_client::{PartitionClient, Scope};
+use crate::pending_results::PendingResults;
 use crate::request_handler::RequestHandler;
 
 /// The parameters of [`Router::new`].
@@ -66,6 +67,7 @@ pub(crate) struct Inner {
     pub(crate) randomness: Arc<dyn Randomness>,
     pub(crate) completions: Arc<dyn CompletionHandler>,
     pub(crate) held_entities: Arc<HeldEntityReports>,
+    pub(crate) pending_results: PendingResults,
     pub(crate) cluster: Option<Cluster>,
     /// Runs the [`IdleCheck`] until the router is dropped.
     _checking: JoinSet<()>,
@@ -121,6 +123,7 @@ impl Router {
             randomness,
             completions,
             held_entities,
+            pending_results: PendingResults::default(),
             cluster,
             _checking: checking,
         }))

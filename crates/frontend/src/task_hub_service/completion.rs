@@ -5,6 +5,7 @@
 //!                   └─ led elsewhere, or not leased here ─► PartitionClient ═► CompletionHandler there ─► complete
 //! ```
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -236,27 +237,27 @@ where
     M: Message,
     F: Future<Output = Result<Completed<M>, ProposeError>>,
 {
-    let encode = |message: &M| Bytes::from(message.encode_to_vec());
+    let encode = |message: &M| {
+        ForwardedCompletion::new(hub, kind, message.encode_to_vec().into()).by(worker.cloned())
+    };
     let Some(partition) = client.here() else {
-        return forward(
-            client,
-            ForwardedCompletion::new(hub, kind, encode(&message)).by(worker.cloned()),
-        )
-        .await;
+        return forward(client, encode(&message)).await;
     };
     // Leases outlast leaders: if another node or half leads before this is committed, it takes the message.
     let again = client.may_leave(&partition).then(|| encode(&message));
-    let again = match (here(partition.clone(), message).await, again) {
-        (Ok(Completed::Yes), Some(again)) if !client.is_at(&partition) => again,
-        (Ok(Completed::Yes), _) => return Ok(false),
-        (Ok(Completed::Superseded), Some(again)) if !client.is_at(&partition) => again,
-        (Ok(Completed::Superseded), _) => return Ok(true),
+    let pending = again.as_ref().and_then(|it| client.keep_pending(it));
+    let next = match (here(partition.clone(), message).await, again) {
+        (Ok(Completed::Yes | Completed::Superseded), Some(again)) if !client.is_at(&partition) => {
+            Continue(again)
+        }
+        (Ok(Completed::Yes), _) => Break(false),
+        (Ok(Completed::Superseded), _) => Break(true),
         (Ok(Completed::NotLeased(message)), _) => {
             let message = encode(&message);
             // Boxed, because it is rare and would enlarge the future of every call.
             match Box::pin(partition.reject_stale(hub, kind.work_kind())).await {
-                Ok(()) if client.is_at(&partition) => return Ok(true),
-                Ok(()) | Err(_) => message,
+                Ok(()) if client.is_at(&partition) => Break(true),
+                Ok(()) | Err(_) => Continue(message),
             }
         }
         (
@@ -267,16 +268,18 @@ where
                 | ProposeError::Unknown(_),
             ),
             Some(again),
-        ) => again,
+        ) => Continue(again),
         (Err(error), _) => return Err(status::of_propose_error(&error.into(), Repeat::Harmless)),
     };
-    let again = ForwardedCompletion {
-        hub,
-        kind,
-        message: again,
-        is_repeated: true,
-        worker: worker.cloned(),
+    // If it is not committed yet, `forward` keeps it from here on.
+    if let Some(pending) = pending {
+        pending.settle();
+    }
+    let mut again = match next {
+        Break(is_late) => return Ok(is_late),
+        Continue(again) => again,
     };
+    again.is_repeated = true;
     forward(client, again).await
 }
 
@@ -285,9 +288,12 @@ async fn forward(
     client: &PartitionClient,
     completion: ForwardedCompletion,
 ) -> Result<bool, Status> {
+    let pending = client.keep_pending(&completion);
     // Boxed, because it would enlarge the future of calls that stay on this node.
     let completed = Box::pin(client.complete(completion)).await;
-    completed
-        .map(|it| matches!(it, CompletionResult::Late))
-        .map_err(|error| status::of_propose_error(&error, Repeat::Harmless))
+    let completed = completed.map_err(|it| status::of_propose_error(&it, Repeat::Harmless))?;
+    if let Some(pending) = pending {
+        pending.settle();
+    }
+    Ok(matches!(completed, CompletionResult::Late))
 }

@@ -7,6 +7,7 @@ use longhaul_dispatch::{RECONNECT_MAX, Reconnects, Runs, UNSEEN_MAX, WorkKind, W
 
 use super::*;
 use crate::testing::{BYSTANDER, Cluster, NoCompletions, REPLICAS, done, partition_of};
+use crate::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 
 #[tokio::test(start_paused = true)]
 async fn after_a_change_of_leader_items_come_again_from_the_next_one() {
@@ -465,4 +466,47 @@ async fn a_node_behind_a_cut_link_is_asked_for_its_workers_and_announces_its_sto
     drop(leased.stream);
     let waits = timeout(RECONNECT_MAX.mul_f32(0.95), other.next()).await;
     assert!(waits.is_err(), "{waits:?}");
+}
+
+/// Records the completions that reach a leader.
+#[derive(Default)]
+struct Recorded(parking_lot::Mutex<Vec<ForwardedCompletion>>);
+
+impl CompletionHandler for Recorded {
+    fn complete(
+        &self,
+        _partition: Partition,
+        completion: ForwardedCompletion,
+    ) -> BoxFuture<'static, Result<CompletionResult, longhaul_partition::ProposeError>> {
+        self.0.lock().push(completion);
+        std::future::ready(Ok(CompletionResult::Nothing)).boxed()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_that_a_stopping_node_could_not_commit_is_sent_after_its_start() {
+    let result = |kind, text: &'static str| ForwardedCompletion::new(HUB, kind, text.into());
+    let stopping = Cluster::start().await;
+    let router = stopping.router(BYSTANDER);
+    let client = router.client(&key("a"));
+    let keep = |kind, text| client.keep_pending(&result(kind, text));
+    drop(keep(CompletionKind::Activity, "given up earlier"));
+    let waiting = keep(CompletionKind::Activity, "waiting");
+    router.worker_streams().drain();
+    drop(keep(CompletionKind::Batch, "cut"));
+    drop(keep(CompletionKind::Turn, "turn"));
+    let committed = keep(CompletionKind::Activity, "committed");
+    committed.expect("kept").settle();
+    let stored = encode_stored_leases(router).expect("results");
+    drop(waiting);
+
+    let recorded = Arc::new(Recorded::default());
+    let started = Cluster::start_with(recorded.clone(), Arc::new(Plain)).await;
+    let router = started.router(BYSTANDER);
+    let pending = restore_leases(router.worker_streams(), &stored).expect("valid");
+    assert!(pending.iter().all(|it| it.range == key("a").hashed()));
+    router.clone().send_again(pending).await;
+    let sent = BTreeSet::from_iter(recorded.0.lock().iter().map(|it| it.message.clone()));
+    assert_eq!(sent, BTreeSet::from(["waiting", "cut"].map(Bytes::from)));
+    assert_eq!(router.0.pending_results.all(), []);
 }
