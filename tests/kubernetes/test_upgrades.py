@@ -81,7 +81,7 @@ def test_a_release_of_the_previous_chart_is_upgraded_with_its_values_and_rolled_
     assert state() == (image, *kept)
     # The changelog's step for a value that was removed.
     values = json.loads(run("helm", "get", "values", release.name, "--output=json"))
-    del values["stopping"]["activities"]
+    assert values.pop("stopping") == {"activities": 60}
     notes = run("helm", "upgrade", release.name, str(CHART), "--values=-", "--wait",
                 f"--set-string=config.node.compatible_with={COMPATIBLE_WITH}", given=json.dumps(values), within=CHANGE_WITHIN_S)
     assert state() == (f"longhaul:{VERSION}", *kept)
