@@ -7,9 +7,10 @@
 //! in every affected instance.
 //!
 //! Only the input's own fields are named. An object inside it may be a map that the code fills from its configuration, such as a
-//! list of tenants, and no replay tells that from a record.
+//! list of tenants, and no replay tells that from a record. So can the input itself, which [`maps`] looks for.
 
 mod entries;
+mod maps;
 mod mask;
 mod masked;
 mod search;
@@ -78,6 +79,12 @@ impl ChangedInput {
             masked: None,
         };
         changed.collect(Vec::new(), [old.as_ref(), new.as_ref()]);
+        if new
+            .as_ref()
+            .is_some_and(|new| maps::may_be_map(old.as_ref(), new, history))
+        {
+            changed.shared_keys.clear();
+        }
         // The worker reads external payloads itself, so they cannot be masked.
         if !changed.shared_keys.is_empty() && !history.has_blobs {
             let before = history.before_step(id);

@@ -37,12 +37,13 @@ fn named_after(
     };
     let history = history_with_input(&received.to_string(), words);
     let mut changed = ChangedInput::new(&history, 0, "A", &[Some(old.clone()), run(&history)]);
-    let mut search = changed.begin_search().expect("changed keys");
-    while let Some(trial) = search.next_trial() {
-        search.observe(&reply_to(&trial));
-    }
-    if let Some(turn) = search.last_turn() {
-        changed.end_search(search, &reply_to(&turn));
+    if let Some(mut search) = changed.begin_search() {
+        while let Some(trial) = search.next_trial() {
+            search.observe(&reply_to(&trial));
+        }
+        if let Some(turn) = search.last_turn() {
+            changed.end_search(search, &reply_to(&turn));
+        }
     }
     let text = changed.without_data();
     let fields = text.trim_start_matches("input of `A` changed");
@@ -55,7 +56,7 @@ fn reversed(value: &Value) -> Option<String> {
 
 #[test]
 fn fields_of_the_code_are_named_for_a_single_instance() {
-    let order = json!({ "customer": "ada", "note": "size", "cardNumber": "4111", "count": 3 });
+    let order = json!({ "customer": "ada", "note": "size up", "cardNumber": "4111", "count": 3 });
     let input = |order: &Value, size: u32| {
         let by = json!({ order["customer"].as_str()?: size });
         let items = json!([{ "card": order.get("cardNumber")?, "price": size }]);
@@ -78,6 +79,46 @@ fn the_keys_of_a_map_from_the_configuration_are_hidden() {
 }
 
 #[test]
+fn an_input_that_is_a_map_from_the_configuration_is_hidden() {
+    let raised = json!({ "globex": 2, "initech": 2 });
+    for (tenant, old, new, expected) in [
+        (
+            "umbrella",
+            json!({ "globex": 1, "initech": 1 }),
+            raised.clone(),
+            "",
+        ),
+        (
+            "Initech",
+            json!({ "globex": 1, "initech": 2 }),
+            raised.clone(),
+            "",
+        ),
+        (
+            "initech",
+            json!({ "initech": 1 }),
+            json!({ "initech": 2 }),
+            "",
+        ),
+        (
+            "initech",
+            json!([{ "initech": 1 }]),
+            json!([{ "initech": 2 }]),
+            "",
+        ),
+        (
+            "initech",
+            json!({ "fee": 1, "total": 2 }),
+            json!({ "fee": 2, "total": 2 }),
+            "fee",
+        ),
+    ] {
+        let fields = named(&json!({ "tenant": tenant }), &old, |_| Some(new.clone()));
+        assert_eq!(fields, expected, "{old}");
+    }
+}
+
+#[test]
 fn the_fields_of_an_argument_in_a_list_are_named() {
     let input = |it: &Value, vat: u32| {
         Some(json!([it, { "vat": vat, reversed(it)?: vat, "by": { "acmecorp": vat } }]))
@@ -92,7 +133,7 @@ fn only_received_fields_are_named_behind_a_comparison_with_a_status() {
     let order = json!({ "status": "Approved", "amount": 5 });
     let fields = named(&order, &json!({ "amount": 5, "size": 1 }), |it| {
         let amount = it["amount"].as_u64()? * 2;
-        (it["status"] == "Approved").then(|| json!({ "amount": amount, "size": 2 }))
+        (it["status"] == "Approved").then(|| json!({ "amount": amount, "size": "large" }))
     });
     assert_eq!(fields, "amount, *");
 }
@@ -132,10 +173,20 @@ fn fields_that_the_code_reads_and_writes_are_named() {
 
 #[test]
 fn the_fields_of_a_copied_object_are_hidden() {
-    let order = json!({ "currency": "EUR", "zebrafish": "EUR" });
+    let order = json!({ "currency": "EUR", "zebrafish": 1 });
     let fields = named(&order, &order, |it| {
         it.get("currency")?;
-        let fields = it.as_object()?.keys().map(|it| (it.clone(), json!("eur")));
+        let changed = |it: &Value| {
+            if it.is_string() {
+                json!("eur")
+            } else {
+                json!(0)
+            }
+        };
+        let fields = it
+            .as_object()?
+            .iter()
+            .map(|(key, it)| (key.clone(), changed(it)));
         Some(fields.collect())
     });
     assert_eq!(fields, "");
@@ -196,7 +247,7 @@ fn a_strict_record_is_named_but_a_validated_map_in_it_is_not() {
 
 #[test]
 fn nothing_is_named_if_the_code_rejects_a_further_entry_of_a_map() {
-    let shares = json!({ "globex": 5, "zebrafish": 5 });
+    let shares = json!({ "globex": 5, "zebrafish": true });
     let fields = named(&shares, &json!({}), |it| {
         it.get("globex")?;
         (it.as_object()?.len() == 2).then(|| it.clone())
@@ -271,7 +322,7 @@ fn data_in_the_name_of_an_event_is_masked_too() {
 #[test]
 fn a_key_is_hidden_if_it_contains_a_value_that_had_to_stay() {
     for (received, key, expected) in [
-        (json!("Globex"), "globex", ""),
+        (json!("Globex"), "in_globex", ""),
         (json!(47), "age_47", "size, *"),
         (json!(["john", "smith"]), "johnsmith", ""),
     ] {
@@ -282,7 +333,7 @@ fn a_key_is_hidden_if_it_contains_a_value_that_had_to_stay() {
 
 #[test]
 fn a_key_is_hidden_if_it_is_the_substitute_of_another() {
-    let fields = named(&json!({ "A": 2, "B": 2 }), &json!({}), |it| {
+    let fields = named(&json!({ "A": 2, "B": true }), &json!({}), |it| {
         Some(it.clone())
     });
     assert_eq!(fields, "");
