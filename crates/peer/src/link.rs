@@ -3,7 +3,11 @@
 use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
-use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
+use futures::{
+    StreamExt,
+    future::BoxFuture,
+    stream::{BoxStream, Fuse},
+};
 use longhaul_types::NodeId;
 use tokio::sync::mpsc;
 
@@ -126,7 +130,8 @@ pub struct LinkSender(mpsc::Sender<Bytes>);
 
 /// Receives frames, in order.
 pub struct LinkReceiver {
-    frames: BoxStream<'static, Result<Bytes, Broken>>,
+    /// Fused, because some streams panic if they are polled after their end.
+    frames: Fuse<BoxStream<'static, Result<Bytes, Broken>>>,
     /// See [`LinkReceiver::hold`].
     held: Vec<Box<dyn Send>>,
 }
@@ -222,7 +227,7 @@ fn no_receiver() -> Broken {
 impl LinkReceiver {
     pub(crate) fn new(frames: BoxStream<'static, Result<Bytes, Broken>>) -> Self {
         Self {
-            frames,
+            frames: frames.fuse(),
             held: Vec::new(),
         }
     }
@@ -234,7 +239,7 @@ impl LinkReceiver {
 
     /// Returns the next frame. `None` means that the other side has dropped its sender, and sometimes that its process
     /// has ended, so the frames themselves must show whether the last one has arrived. If the future is dropped, no
-    /// frame is lost.
+    /// frame is lost. After the end or an error, all further calls return `None`.
     ///
     /// # Errors
     /// The link is broken. Frames that were on their way are lost.

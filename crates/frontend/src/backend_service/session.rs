@@ -85,7 +85,7 @@ fn stream(
         kind,
         draining: service.dependencies.draining.clone(),
     };
-    SessionStream(unfold((session, Stage::Nothing), tell).boxed())
+    SessionStream(unfold((session, Stage::Nothing), tell).fuse().boxed())
 }
 
 async fn tell(

@@ -268,6 +268,10 @@ async fn keeps_the_contract(first: &dyn Links, second: &dyn Links) {
     };
     tokio::join!(sending, responding, receiving);
 
+    // The receiver of an incomplete snapshot reads again after the end.
+    assert_eq!(end.receiver.next().await, Ok(None));
+    assert_eq!(link.receiver.next().await, Ok(None));
+
     // A later call of `accept` replaces an earlier one. Each class has its own links.
     let mut later = second.accept(Class::Raft);
     let mut bulk = second.accept(Class::Bulk);

@@ -69,7 +69,7 @@ pub(super) fn receiver(
         let rest = next.is_ok().then_some(receiving);
         Some((next, rest))
     });
-    LinkReceiver::new(frames.fuse().boxed())
+    LinkReceiver::new(frames.boxed())
 }
 
 struct Receiving<F> {

@@ -203,7 +203,7 @@ fn responses<'a>(waiting: mpsc::Receiver<Sent>) -> BoxStream<'a, Result<AppendRe
         let responses: Vec<_> = held.chain(own).collect();
         Some((stream::iter(responses), waiting))
     });
-    responses.flatten().boxed()
+    responses.fuse().flatten().boxed()
 }
 
 impl Sent {
