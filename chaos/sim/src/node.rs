@@ -134,6 +134,7 @@ impl Boot {
             on_fault: FaultHandler::new(move |reason| faults.raise(reason.to_owned())),
             memory: memory::Plan::of_process(&config),
             removed: Default::default(),
+            restart: Default::default(),
         };
         let components = components(world, id, &config, &machine);
         Self {

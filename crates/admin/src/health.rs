@@ -17,7 +17,7 @@ pub(crate) use self::sizes::oversized;
 pub(crate) use self::upgrade::unfinished_upgrade;
 use crate::lost_majority::WAYS_OUT;
 
-/// Free disk space in percent below which there is a warning, and below which it is critical.
+/// Free disk space or inodes in percent below which there is a warning, and below which it is critical.
 const DISK_LOW_PERCENT: u64 = 15;
 const DISK_VERY_LOW_PERCENT: u64 = 5;
 
@@ -31,6 +31,17 @@ pub(super) struct Report {
     pub(super) message: wire::NodeReport,
     /// How far its clock is ahead of that of the requesting node, at least; negative if it is behind.
     pub(super) ahead_ms: i64,
+}
+
+/// Returns the severity and the free part in percent, if little of a disk's bytes or inodes is free. A total of 0 is unknown.
+fn shortage(free: u64, total: u64) -> Option<(Severity, u64)> {
+    // Some file systems report nearly `u64::MAX` inodes.
+    let percent = (u128::from(free) * 100).checked_div(total.into())?;
+    match u64::try_from(percent).ok()? {
+        percent @ 0..DISK_VERY_LOW_PERCENT => Some((Severity::Critical, percent)),
+        percent @ DISK_VERY_LOW_PERCENT..DISK_LOW_PERCENT => Some((Severity::Warning, percent)),
+        _ => None,
+    }
 }
 
 /// Returns the findings about nodes and partitions, the most severe first.
@@ -50,6 +61,7 @@ pub(super) fn findings(
     findings.extend(observed.split());
     findings.extend(observed.moves());
     findings.extend(observed.disks());
+    findings.extend(observed.inodes());
     findings.extend(observed.clocks());
     findings.extend(observed.releases());
     findings.extend(observed.few_nodes());
@@ -314,13 +326,7 @@ impl Observed<'_> {
         self.reports
             .iter()
             .filter_map(|(node, Report { message, .. })| {
-                let free = message.disk_free_bytes.saturating_mul(100) / message.disk_bytes.max(1);
-                let severity = match free {
-                    _ if message.disk_bytes == 0 => return None,
-                    0..DISK_VERY_LOW_PERCENT => Severity::Critical,
-                    DISK_VERY_LOW_PERCENT..DISK_LOW_PERCENT => Severity::Warning,
-                    _ => return None,
-                };
+                let (severity, free) = shortage(message.disk_free_bytes, message.disk_bytes)?;
                 let mebibytes = message.disk_free_bytes >> 20;
                 Some(finding(
                     severity,
@@ -332,6 +338,26 @@ impl Observed<'_> {
                         mebibytes
                     ),
                     "use a larger disk, delete finished instances sooner (`retention`), or add nodes",
+                ))
+            })
+    }
+
+    fn inodes(&self) -> impl Iterator<Item = wire::Finding> {
+        self.reports
+            .iter()
+            .filter_map(|(node, Report { message, .. })| {
+                let inodes = message.disk_free_inodes;
+                let (severity, free) = shortage(inodes, message.disk_inodes)?;
+                Some(finding(
+                    severity,
+                    FindingKind::DiskNearlyFull,
+                    phrase!(
+                        "the disk of {node} has {free}% ({inodes}) of its inodes left",
+                        node = self.name(*node),
+                        free,
+                        inodes
+                    ),
+                    "expand the disk, which adds inodes, or delete files outside the data directory",
                 ))
             })
     }

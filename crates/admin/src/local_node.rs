@@ -149,6 +149,8 @@ impl LocalNode {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             disk_bytes: bytes(|disk| disk.f_blocks),
             disk_free_bytes: bytes(|disk| disk.f_bavail),
+            disk_inodes: disk.as_ref().map_or(0, |disk| disk.f_files),
+            disk_free_inodes: disk.as_ref().map_or(0, |disk| disk.f_favail),
             clock_ms: self.clock_ms(),
             last_backup_ms: self.last_backup.at_ms(),
             findings,

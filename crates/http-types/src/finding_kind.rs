@@ -49,6 +49,7 @@ finding_kinds! {
     LinkCut: "link-cut", Always;
     SecondCluster: "second-cluster", Always;
     WaitingMemory: "waiting-memory", IfCritical;
+    DiskFull: "disk-full", Always;
     DiskNearlyFull: "disk-nearly-full", IfCritical;
     WriteStall: "write-stall", IfCritical;
     CompactionDebt: "compaction-debt", IfCritical;

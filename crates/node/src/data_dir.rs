@@ -50,7 +50,7 @@ pub use ephemeral::remove_abandoned;
 pub use identity::{Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
 pub use longhaul_cluster::durable_file::{FileError, Sync};
-pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve};
+pub(crate) use reserve::{PAUSE as RESERVE_PAUSE, Reserve, occupy};
 pub(crate) use restoring::{Restoring, Scratch, finish_moving, has_data, move_aside, remove};
 
 use ephemeral::EphemeralDir;

@@ -111,9 +111,9 @@ impl Files {
         })
     }
 
-    /// Returns whether writes wait for free disk space.
+    /// Returns whether writes wait for free disk space. The log also knows that of the state.
     pub(crate) fn lacks_room(&self) -> bool {
-        self.wal.lacks_room() || self.store.lacks_room()
+        self.wal.lacks_room()
     }
 
     /// Waits until both are closed. Does not keep them open.

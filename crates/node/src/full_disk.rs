@@ -1,4 +1,7 @@
 //! Starts a node on a full disk: the start uses up the reserve of the data directory, and then waits for free space.
+//! [`recovery`] deals with a disk that fills up later.
+
+pub(crate) mod recovery;
 
 use std::error::Error;
 use std::io;
@@ -7,6 +10,7 @@ use std::time::Duration;
 use anyhow::Context;
 use longhaul_engine::TableFault;
 use longhaul_partition::Partitions;
+use longhaul_recovery::ReplayError;
 use longhaul_replication::BlockingThread;
 use longhaul_wal::OpenError;
 use tokio_util::task::AbortOnDropHandle;
@@ -60,7 +64,7 @@ async fn give(blocking: BlockingThread, reserve: &Reserve) {
 }
 
 /// Returns whether an error means that the disk is full, or that a quota is used up.
-fn is_full(error: &(dyn Error + 'static)) -> bool {
+pub(crate) fn is_full(error: &(dyn Error + 'static)) -> bool {
     if let Some(error) = error.downcast_ref::<io::Error>() {
         let kind = error.kind();
         return matches!(
@@ -69,7 +73,10 @@ fn is_full(error: &(dyn Error + 'static)) -> bool {
         );
     }
     let log = error.downcast_ref::<OpenError>();
-    let state = error.downcast_ref::<TableFault>();
+    let state = match error.downcast_ref::<ReplayError>() {
+        Some(ReplayError::Store(fault)) => Some(fault),
+        _ => error.downcast_ref::<TableFault>(),
+    };
     log.is_some_and(OpenError::is_full) || state.is_some_and(longhaul_storage::is_full)
 }
 
@@ -152,7 +159,11 @@ mod tests {
             location: "database".to_owned(),
             reason: "IO error: No space left on device: While open".to_owned(),
         };
-        for error in [full(), anyhow::Error::from(state)] {
+        let replay = ReplayError::Store(TableFault {
+            location: "p0-1".to_owned(),
+            reason: "IO error: While appending to file: Disk quota exceeded".to_owned(),
+        });
+        for error in [full(), state.into(), replay.into()] {
             assert!(error.chain().any(is_full), "{error:#}");
         }
         assert!(!anyhow!("No space left on device").chain().any(is_full));

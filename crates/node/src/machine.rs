@@ -32,6 +32,8 @@ pub struct Machine {
     pub memory: Plan,
     /// Cancelled when the node is no longer a member of its cluster, also while it starts. It has to stop then.
     pub removed: CancellationToken,
+    /// Cancelled when the database has to be reopened, also during the start. The process has to stop gracefully and start again.
+    pub restart: CancellationToken,
 }
 
 impl Machine {
@@ -46,6 +48,7 @@ impl Machine {
             on_fault: FaultHandler::abort(),
             memory: Plan::of_process(config),
             removed: CancellationToken::new(),
+            restart: CancellationToken::new(),
         }
     }
 

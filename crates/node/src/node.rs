@@ -26,6 +26,7 @@ use crate::backup::ContinuousBackup;
 use crate::component_configs::{Components, RETRY_TIMEOUT, election_wait};
 use crate::data_dir::DataDir;
 use crate::files::Files;
+use crate::full_disk::recovery;
 use crate::gauges::{MemoryGauges, MetricLabels, NodeGauges, WorkGauges};
 use crate::hubs::{
     CONFIRMATION_TIMEOUT, Creation, HubError, HubRegistry, hold_policy, payload_limits, task_queues,
@@ -133,6 +134,7 @@ impl Node {
             conversion::convert(data, &member, &*connections.links).await?;
             finalization::note_release(config, data)?;
             let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
+            recovery::prepare(&files, data.state_dir(), machine);
             check_log(&files.wal)?;
             data.note_log()?;
             // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.
@@ -171,7 +173,7 @@ impl Node {
         if member.among_others {
             machine.clock.wait_for_others();
         }
-        let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &files);
+        let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone());
         let pending = stored_leases::restore(&data.leases_file(), partitions.worker_streams());
         let payload_limits = payload_limits::follow(&catalog, &partitions);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
@@ -239,7 +241,7 @@ impl Node {
             payload_limits,
             messages: MessageMemory::new(machine.memory.messages),
             machine: (*machine).clone(),
-            storage_health: StorageHealth::new(&files.store),
+            storage_health: StorageHealth::new(&files),
             files,
             leases_file: data.leases_file(),
             second_cluster: SecondCluster::default(),
@@ -370,16 +372,10 @@ impl Node {
 
 impl NodeSetup<'_> {
     /// Creates the set of partitions, without replicas.
-    fn partitions(
-        &self,
-        node: NodeId,
-        spec: &ClusterSpec,
-        network: Network,
-        files: &Files,
-    ) -> Partitions {
+    fn partitions(&self, node: NodeId, spec: &ClusterSpec, network: Network) -> Partitions {
         let machine = self.machine;
         tracing::debug!(memory = ?machine.memory, "divided the memory among caches and buffers");
-        let (on_fault, store) = (machine.on_fault.clone(), files.store.clone());
+        let on_fault = machine.on_fault.clone();
         Partitions::new(longhaul_partition::Setup {
             count: spec.partitions,
             node,
@@ -393,12 +389,7 @@ impl NodeSetup<'_> {
             randomness: machine.randomness.clone(),
             token_key: spec.token_key,
             on_fault: Arc::new(move |partition, cause| {
-                let cause = format!("partition {partition}: {cause}");
-                if store.must_reopen() {
-                    on_fault.restart(&cause);
-                } else {
-                    on_fault.raise(&cause);
-                }
+                on_fault.raise(&format_args!("partition {partition}: {cause}"));
             }),
         })
     }

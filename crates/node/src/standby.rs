@@ -31,6 +31,8 @@ use tokio_util::task::AbortOnDropHandle;
 use self::control::{Control, Promotion, Status};
 use self::follower::Follower;
 use crate::data_dir::{self, Restoring};
+use crate::full_disk::is_full;
+use crate::full_disk::recovery::{PROBE_INTERVAL, Recovery};
 use crate::machine::Machine;
 use crate::restore::{NewCluster, RowsAt};
 
@@ -82,11 +84,14 @@ pub fn run<'a>(
         }));
         let showing = show(status.clone(), control.clone(), machine.clone());
         let showing = AbortOnDropHandle::new(tokio::spawn(showing));
-        let mut follower = Follower::open(origin, status, config, machine)?;
+        let mut follower = match Follower::open(origin, status.clone(), config, machine) {
+            Ok(follower) => follower,
+            Err(error) => return Err(restart_if_full(error, &status, data, machine).await),
+        };
         let (contents, id, promotion) = loop {
             let request = tokio::select! {
                 request = control.next_request() => request,
-                error = follower.run() => return Err(error),
+                error = follower.run() => return Err(restart_if_full(error, &status, data, machine).await),
             };
             match promotion::decide(&mut follower, request.is_forced, machine).await {
                 Ok(decided) => break decided,
@@ -120,6 +125,29 @@ pub fn run<'a>(
         tracing::info!(cluster = cluster_id, as_of = %as_of_ms, is_complete, "an operator has promoted this standby");
         Ok(())
     })
+}
+
+/// If the error comes from a full disk, waits for free space and restarts the process. Returns any other error.
+async fn restart_if_full(
+    error: anyhow::Error,
+    status: &Mutex<Status>,
+    data: &Path,
+    machine: &Machine,
+) -> anyhow::Error {
+    if error.chain().any(is_full) {
+        let cause = crate::error_text(&error);
+        status.lock().error = Some(format!(
+            "the disk is full; the standby continues automatically once there is free space: {cause}"
+        ));
+        let dir = data.join(data_dir::STANDBY);
+        let mut recovery = Recovery::begin(dir, machine.memory.partition_write_buffer, &cause);
+        while !recovery.is_due() {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+        // A standby has no workers and no clients, so there is nothing to stop first.
+        machine.on_fault.restart(&cause);
+    }
+    error
 }
 
 /// Keeps the status file and the metric up to date, also while the replay is busy. Never returns.

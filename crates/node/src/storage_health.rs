@@ -1,4 +1,4 @@
-//! Reports whether compaction and retention keep up with the writes of a node.
+//! Reports a full disk, and whether compaction and retention keep up with the writes of a node.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -7,10 +7,12 @@ use longhaul_partition::Partitions;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use longhaul_storage::Store;
 use longhaul_telemetry::unix_seconds;
+use longhaul_wal::Wal;
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::files::Files;
 use crate::findings::{FindingKind, finding};
 
 /// A shorter write stall is only a note, because any burst of writes can cause one.
@@ -31,14 +33,16 @@ const LAST_RETENTION: &str = "longhaul_last_retention_timestamp_seconds";
 pub struct StorageHealth {
     /// Weak, so that the store closes when the node stops.
     store: Weak<dyn Store>,
+    wal: Weak<Wal>,
     last_retention: Arc<Mutex<Instant>>,
 }
 
 impl StorageHealth {
-    pub(crate) fn new(store: &Arc<dyn Store>) -> Self {
+    pub(crate) fn new(files: &Files) -> Self {
         gauge!(LAST_RETENTION).set(unix_seconds());
         Self {
-            store: Arc::downgrade(store),
+            store: Arc::downgrade(&files.store),
+            wal: Arc::downgrade(&files.wal),
             last_retention: Arc::new(Mutex::new(Instant::now())),
         }
     }
@@ -52,6 +56,15 @@ impl StorageHealth {
     /// Returns the current findings.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
+        // A full disk also causes the other problems, whose advice would be misleading then.
+        if self.wal.upgrade().is_some_and(|it| it.lacks_room()) {
+            return vec![finding(
+                Severity::Critical,
+                FindingKind::DiskFull,
+                "changes cannot be stored, because the disk is full, over quota or out of inodes",
+                "expand the disk or its quota, or delete files outside the data directory; the node then resumes automatically",
+            )];
+        }
         let store = self.store.upgrade();
         let stall = store.as_ref().and_then(|it| it.write_stall());
         let debt_bytes = store.map_or(0, |it| compaction_debt(&*it));

@@ -155,7 +155,7 @@ impl LogStore {
             metrics::gauge!(STALLED).set(if stalled { 1.0 } else { 0.0 });
             match (stalled, self.log.lacks_room()) {
                 (true, true) => tracing::error!(
-                    "the disk of the write-ahead log is full; this node steps down and does not campaign until there is room"
+                    "the disk is full; this node steps down and does not campaign until there is room"
                 ),
                 (true, false) => tracing::error!(
                     seconds = STALL_MAX.as_secs(),

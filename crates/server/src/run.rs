@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use longhaul_config::{Config, ListenTls, Loaded, Plaintext};
 use longhaul_gateway::ports::PlainGrpc;
 use longhaul_node::DataLocation;
@@ -98,7 +98,15 @@ pub fn dev(args: &DevArgs) -> anyhow::Result<ExitCode> {
             demo::start([&node.ports().grpc]);
         }
     });
-    ended.map(|_| ExitCode::SUCCESS)
+    match ended? {
+        Ended::Restarting if args.ephemeral => {
+            bail!(
+                "the disk was full, and temporary data does not survive the restart that this requires"
+            )
+        }
+        Ended::Restarting => start_again(),
+        Ended::Stopped | Ended::Removed => Ok(ExitCode::SUCCESS),
+    }
 }
 
 /// Runs `longhaul server`.
@@ -118,11 +126,12 @@ pub fn server(args: &NodeArgs) -> anyhow::Result<ExitCode> {
         args.with_parent,
         |_| {},
     );
-    if matches!(ended, Ok(Ended::Removed)) && loaded.config.node.rejoin {
+    match ended? {
         // A new process begins with a new data directory, and releases everything that this one may still hold.
-        return start_again();
+        Ended::Removed if loaded.config.node.rejoin => start_again(),
+        Ended::Restarting => start_again(),
+        Ended::Stopped | Ended::Removed => Ok(ExitCode::SUCCESS),
     }
-    ended.map(|_| ExitCode::SUCCESS)
 }
 
 /// Replaces the process by one with the same arguments. Returns only an error.
@@ -147,6 +156,8 @@ enum Ended {
     Stopped,
     /// It was removed from its cluster.
     Removed,
+    /// Its database has to be reopened by a new process.
+    Restarting,
 }
 
 fn run(
@@ -196,6 +207,7 @@ fn run(
         .build()
         .context("cannot start the runtime")?;
     let removed = setup.machine.removed.clone();
+    let restart = setup.machine.restart.clone();
     let ended: anyhow::Result<Ended> = runtime.block_on(async {
         // Installed before the start, so that a signal also stops a long recovery.
         let mut signals = StopSignals::listen()?;
@@ -210,6 +222,7 @@ fn run(
                 return Ok(Ended::Stopped);
             }
             () = removed.cancelled() => return Ok(Ended::Removed),
+            () = restart.cancelled() => return Ok(Ended::Restarting),
         };
         manager.started();
         announce(&node);
@@ -222,14 +235,22 @@ fn run(
                 Ended::Stopped
             }
             () = removed.cancelled() => Ended::Removed,
+            () = restart.cancelled() => {
+                tracing::warn!("restarting this process to reopen the database, which recovers everything acknowledged");
+                Ended::Restarting
+            }
         };
-        manager.stopping(STOP_MAX);
+        let restarts = matches!(ended, Ended::Restarting);
+        // A service manager kills a process that announces its stop and then keeps running.
+        if !restarts {
+            manager.stopping(STOP_MAX);
+        }
         let rejoins = matches!(ended, Ended::Removed) && loaded.config.node.rejoin;
         let mut stopping = std::pin::pin!(stop(node, traces));
         tokio::select! {
             () = &mut stopping => {}
             signal = signals.next() => {
-                if !rejoins {
+                if !rejoins && !restarts {
                     tracing::warn!(signal, "second signal; exiting without a clean stop");
                     longhaul_telemetry::log_queue::flush();
                     std::process::exit(1);

@@ -42,7 +42,7 @@ pub use rows::RocksRows;
 use crate::chunks::{ChunkedStaging, Chunking};
 use crate::config::Config;
 use crate::fault::fault;
-use crate::rows::{Halves, Rows, StagedRows, Store};
+use crate::rows::{Halves, OnFullDisk, Rows, StagedRows, Store};
 use blob_files::BlobFiles;
 use disk_full::Room;
 pub(crate) use disk_full::says_full;
@@ -97,7 +97,7 @@ impl RocksStore {
     ///
     /// # Errors
     /// [`TableFault`] if the configuration is invalid, or if the database cannot be opened or is damaged. Also if the
-    /// disk is full ([`crate::is_full`]), because only an open database waits for free space.
+    /// disk is full ([`crate::is_full`]).
     pub fn open(dir: &Path, config: &Config) -> Result<Self, TableFault> {
         let location = format!("database {}", dir.display());
         config
@@ -139,7 +139,7 @@ impl RocksStore {
             collecting: Mutex::default(),
             families: Mutex::default(),
             stagings: AtomicU64::new(0),
-            room: Room::new(dir),
+            room: Room::new(),
             stalls: Mutex::default(),
             ends_compactions: AtomicBool::new(false),
             open: Arc::new(()),
@@ -154,7 +154,6 @@ impl RocksStore {
                 database.drop_copy(copy)?;
             }
         }
-        database.room.begin_to_wait();
         Ok(Self {
             database: Arc::new(database),
         })
@@ -251,12 +250,12 @@ impl Store for RocksStore {
         self.database.put_fact(&node_metadata::key(key), value)
     }
 
-    fn lacks_room(&self) -> bool {
-        self.database.room.is_lacking()
+    fn halt_when_full(&self, on_full: OnFullDisk) {
+        self.database.room.halt_when_full(on_full);
     }
 
-    fn must_reopen(&self) -> bool {
-        self.database.room.must_reopen()
+    fn unflushed_bytes(&self) -> u64 {
+        self.database.tuning.buffered_bytes()
     }
 
     fn file_bytes(&self, partition: PartitionId) -> u64 {
@@ -277,7 +276,7 @@ impl Store for RocksStore {
             self.database.compact(&family);
             BlobFiles::of(&self.database, family).collect_garbage();
         }
-        !self.database.ends_compactions.load(Ordering::Relaxed) && !self.lacks_room()
+        !self.database.ends_compactions.load(Ordering::Relaxed) && !self.database.room.was_full()
     }
 
     fn has_much_garbage(&self, partition: PartitionId) -> bool {
@@ -365,15 +364,15 @@ impl Database {
     fn create_copy(&self, copy: Incarnation) -> Result<(), TableFault> {
         let name = copy.name();
         let create = || self.db.create_cf(&name, &self.tuning.partition());
-        let created = self.room.wait(create);
+        let created = self.room.attempt(create);
         created.map_err(|error| fault(&name, error))
     }
 
     fn drop_copy(&self, copy: Incarnation) -> Result<(), TableFault> {
         let name = copy.name();
         match self.db.drop_cf(&name) {
-            // RocksDB has released the handle, so the call cannot be repeated. The next start drops the column family.
-            Err(error) if says_full(error.as_ref()) && self.room.is_awaited() => Ok(()),
+            // Nothing uses the column family any more, and the next start drops it.
+            Err(error) if says_full(error.as_ref()) && self.room.halts() => Ok(()),
             dropped => dropped.map_err(|error| fault(&name, error)),
         }
     }

@@ -125,6 +125,9 @@ pub trait Cursor {
     fn advance(&mut self) -> Result<(), TableFault>;
 }
 
+/// Called with the error of a full disk, on the thread of the write. It may block.
+pub type OnFullDisk = Box<dyn Fn(&str) + Send + Sync>;
+
 /// The rows of all partition replicas of a node, and metadata of the node itself, called facts.
 ///
 /// The provided functions are those of a store without files.
@@ -178,15 +181,13 @@ pub trait Store: Send + Sync {
     /// [`TableFault`] if the store is broken.
     fn put_node_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault>;
 
-    /// Returns whether a write is waiting for free space on a full disk.
-    fn lacks_room(&self) -> bool {
-        false
-    }
+    /// Makes writes block forever on a full disk instead of failing, so that their callers keep serving reads. The first such write
+    /// calls `on_full`. In either case, a store whose disk was full writes nothing more until it is opened again.
+    fn halt_when_full(&self, _on_full: OnFullDisk) {}
 
-    /// Returns whether the store rejects all writes until it is opened again, although its disk has free space
-    /// again. All missing changes are in the node's log.
-    fn must_reopen(&self) -> bool {
-        false
+    /// Returns about how many bytes of writes are only in memory.
+    fn unflushed_bytes(&self) -> u64 {
+        0
     }
 
     /// Returns the size of a partition's files, in bytes; 0 if it has none.

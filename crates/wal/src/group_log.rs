@@ -232,12 +232,14 @@ impl GroupLog {
 
     /// Returns for how long the node's log has completed nothing although operations are waiting.
     /// The time is measured from the first call that finds them waiting, so call this regularly.
-    /// All callers must take `now` from the same clock.
+    /// All callers must take `now` from the same clock. The time since
+    /// [`crate::Wal::report_full_disk`] counts, too.
     pub fn stalled_for(&self, now: Instant) -> Duration {
-        lock(&self.shared.stall).look(self.shared.queue.progress(), now)
+        let stalled = lock(&self.shared.stall).look(self.shared.queue.progress(), now);
+        stalled.max(self.shared.room.reported_for().unwrap_or_default())
     }
 
-    /// Returns whether the log is waiting for free space on a full disk.
+    /// Returns whether the log is waiting for free space, or a full disk was reported.
     pub fn lacks_room(&self) -> bool {
         self.shared.room.lacking_for().is_some()
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::error::FileError;
@@ -18,6 +18,8 @@ pub(crate) struct Room {
     dir: PathBuf,
     is_awaited: AtomicBool,
     full_since: Mutex<Option<Instant>>,
+    /// See [`crate::Wal::report_full_disk`].
+    reported_at: OnceLock<Instant>,
     pause: Arc<dyn Fn(Duration) + Send + Sync>,
 }
 
@@ -29,6 +31,7 @@ impl Room {
             dir,
             is_awaited: AtomicBool::new(false),
             full_since: Mutex::default(),
+            reported_at: OnceLock::new(),
             pause,
         }
     }
@@ -44,9 +47,21 @@ impl Room {
         &self.dir
     }
 
-    /// Returns for how long an operation has been waiting for free space; `None` if none waits.
+    /// Makes the disk count as full from now on.
+    pub(crate) fn report_full(&self) {
+        self.reported_at.get_or_init(Instant::now);
+    }
+
+    /// Returns how long ago the disk was reported as full, if it was.
+    pub(crate) fn reported_for(&self) -> Option<Duration> {
+        self.reported_at.get().map(Instant::elapsed)
+    }
+
+    /// Returns for how long the disk has been full; `None` if no operation waits for free space
+    /// and nothing was reported.
     pub(crate) fn lacking_for(&self) -> Option<Duration> {
-        lock(&self.full_since).map(|since| since.elapsed())
+        let waited = lock(&self.full_since).map(|since| since.elapsed());
+        waited.max(self.reported_for())
     }
 
     /// Repeats `act` as long as it fails because the disk is full.

@@ -203,7 +203,14 @@ impl Wal {
         self.shared.is_scrubbing.load(Ordering::Acquire)
     }
 
-    /// Returns whether the writer is waiting for free space on a full disk.
+    /// Reports that the node cannot store its state, because the disk is full. The log then counts
+    /// as full and stalled until it is closed, so that the node stops leading and rejects calls.
+    /// It still writes as long as it can.
+    pub fn report_full_disk(&self) {
+        self.shared.room.report_full();
+    }
+
+    /// Returns whether the writer is waiting for free space, or a full disk was reported.
     pub fn lacks_room(&self) -> bool {
         self.shared.room.lacking_for().is_some()
     }

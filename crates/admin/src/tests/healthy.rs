@@ -31,6 +31,8 @@ fn report(free_percent: u64, ahead_ms: i64) -> Report {
             version: "1.0.0".to_owned(),
             disk_bytes: 100 << 30,
             disk_free_bytes: free_percent << 30,
+            disk_inodes: 0,
+            disk_free_inodes: 0,
             clock_ms: 0,
             findings: Vec::new(),
             schedule_findings: Vec::new(),
@@ -235,6 +237,26 @@ fn disks_clocks_and_releases_are_compared() {
     let mut unknown = report(0, 0);
     unknown.message.disk_bytes = 0;
     check(&cluster, &[(2, unknown)], &[]);
+}
+
+#[test]
+fn a_disk_with_free_space_can_run_out_of_inodes() {
+    let with_inodes = |free, total| {
+        let mut report = report(94, 0);
+        report.message.disk_free_inodes = free;
+        report.message.disk_inodes = total;
+        report
+    };
+    let reports = [
+        (1, with_inodes(u64::MAX - 9, u64::MAX)),
+        (2, with_inodes(12, 600)),
+        (3, with_inodes(84, 600)),
+    ];
+    let expected = [
+        (Critical, "disk-nearly-full", "n2 has 2% (12) of its inodes"),
+        (Warning, "disk-nearly-full", "n3 has 14% (84) of its inodes"),
+    ];
+    check(&view(&of_nodes(3), true), &reports, &expected);
 }
 
 #[test]

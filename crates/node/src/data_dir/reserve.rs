@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, fallocate, statvfs, syncfs};
+use rustix::io::Errno;
 
 const DIRECTORY: &str = "reserve";
 const PIECES: u64 = 4;
@@ -71,9 +72,10 @@ impl Reserve {
         if disk.f_bavail * disk.f_frsize < PLENTY_BYTES {
             return Ok(());
         }
-        missing
-            .iter()
-            .try_for_each(|piece| take_up(piece).inspect_err(|_| drop(fs::remove_file(piece))))
+        missing.iter().try_for_each(|piece| {
+            let taken = occupy(&mut File::create(piece)?, PIECE_BYTES);
+            taken.inspect_err(|_| drop(fs::remove_file(piece)))
+        })
     }
 
     fn pieces(&self) -> impl Iterator<Item = PathBuf> {
@@ -81,17 +83,17 @@ impl Reserve {
     }
 }
 
-/// Creates a file that really occupies [`PIECE_BYTES`]. On file systems without `fallocate`, or with compression, it is
-/// filled with random bytes.
-fn take_up(piece: &Path) -> io::Result<()> {
-    let mut file = File::create(piece)?;
-    let reserved = fallocate(&file, FallocateFlags::empty(), 0, PIECE_BYTES);
-    if reserved.is_ok() && file.metadata()?.blocks() * 512 >= PIECE_BYTES {
-        return Ok(());
+/// Makes an empty file really occupy `bytes`. On file systems without `fallocate`, or with compression, it is filled with
+/// random bytes.
+pub(crate) fn occupy(file: &mut File, bytes: u64) -> io::Result<()> {
+    match fallocate(&*file, FallocateFlags::empty(), 0, bytes) {
+        Ok(()) if file.metadata()?.blocks() * 512 >= bytes => Ok(()),
+        Err(full @ (Errno::NOSPC | Errno::DQUOT)) => Err(full.into()),
+        _ => {
+            io::copy(&mut File::open("/dev/urandom")?.take(bytes), file)?;
+            file.sync_all()
+        }
     }
-    let mut content = File::open("/dev/urandom")?.take(PIECE_BYTES);
-    io::copy(&mut content, &mut file)?;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,104 +1,66 @@
-//! Repeats writes while the disk is full. During that time, the node's log holds all changes.
+//! Ends all writes to a database once one of them has found the disk full. The node's log holds the missing changes.
 //!
-//! After `ENOSPC`, RocksDB continues by itself as soon as there is free space. After `EDQUOT`, it fails every write
-//! with the first error until it is opened again, and its interface offers no other way to continue. So while a quota
-//! is used up, a probe file of our own shows when there is space again.
+//! RocksDB does not reliably continue after that. `EDQUOT` is fatal to it, and its recovery from `ENOSPC` can wait forever if the caller
+//! asks for another flush meanwhile. So no write is repeated, and the owner opens the database again when there is free space.
 
-use std::fs::File;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::path::Path;
+use std::sync::OnceLock;
 use std::thread;
-use std::time::Duration;
 
-use xxhash_rust::xxh3::xxh3_64;
+use crate::rows::OnFullDisk;
 
-/// Time between two attempts.
-const PAUSE: Duration = Duration::from_millis(500);
-
-/// Name of the probe file. RocksDB ignores files that it does not know.
-const PROBE: &str = "room.probe";
-const PROBE_BYTES: usize = 1 << 20;
-
-/// Repeats operations until the disk of a database has free space.
-#[derive(Debug)]
-pub(super) struct Room {
-    /// The database's directory.
-    dir: PathBuf,
-    /// Whether operations wait for free space. While the database is being opened, a full disk is an error instead.
-    is_awaited: AtomicBool,
-    /// Number of threads that wait.
-    waiting: AtomicUsize,
-    must_reopen: AtomicBool,
+/// Remembers that the disk of a database was full.
+pub(super) struct Room<E = rocksdb::Error> {
+    /// The error of the first write that found the disk full.
+    failure: OnceLock<E>,
+    on_full: OnceLock<OnFullDisk>,
 }
 
-/// The reason why there is no space for a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lack {
-    Space,
-    Quota,
-}
-
-impl Room {
-    pub(super) fn new(dir: &Path) -> Self {
+impl<E: AsRef<str> + Clone> Room<E> {
+    pub(super) fn new() -> Self {
         Self {
-            dir: dir.to_owned(),
-            is_awaited: AtomicBool::new(false),
-            waiting: AtomicUsize::new(0),
-            must_reopen: AtomicBool::new(false),
+            failure: OnceLock::new(),
+            on_full: OnceLock::new(),
         }
     }
 
-    /// Makes operations wait for free space from now on.
-    pub(super) fn begin_to_wait(&self) {
-        self.is_awaited.store(true, Ordering::Relaxed);
+    /// See [`crate::Store::halt_when_full`].
+    pub(super) fn halt_when_full(&self, on_full: OnFullDisk) {
+        self.on_full.get_or_init(|| on_full);
     }
 
-    /// Returns whether operations wait for free space.
-    pub(super) fn is_awaited(&self) -> bool {
-        self.is_awaited.load(Ordering::Relaxed)
+    /// Returns whether writes block on a full disk instead of failing.
+    pub(super) fn halts(&self) -> bool {
+        self.on_full.get().is_some()
     }
 
-    /// Repeats `act` as long as it fails because of a full disk. Blocks.
-    pub(super) fn wait<T, E: AsRef<str>>(
-        &self,
-        mut act: impl FnMut() -> Result<T, E>,
-    ) -> Result<T, E> {
-        let mut done = act();
-        if lack(&done).is_none() || !self.is_awaited() {
-            return done;
+    /// Returns whether a write has found the disk full.
+    pub(super) fn was_full(&self) -> bool {
+        self.failure.get().is_some()
+    }
+
+    /// Performs a write, unless the disk was full. In that case, it fails or never returns.
+    pub(super) fn attempt<T>(&self, write: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+        let mut is_first = false;
+        let failure = match self.failure.get() {
+            Some(failure) => failure,
+            None => match write() {
+                Err(error) if says_full(error.as_ref()) => self.failure.get_or_init(|| {
+                    is_first = true;
+                    error
+                }),
+                done => return done,
+            },
+        };
+        let Some(on_full) = self.on_full.get() else {
+            return Err(failure.clone());
+        };
+        if is_first {
+            on_full(failure.as_ref());
         }
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        while let Some(lack) = lack(&done) {
-            thread::sleep(PAUSE);
-            // Checked before the attempt: if the attempt fails although there is space, all later ones will fail, too.
-            let has_room = lack == Lack::Quota && self.has_room();
-            done = act();
-            if has_room && self::lack(&done) == Some(Lack::Quota) {
-                self.must_reopen.store(true, Ordering::Relaxed);
-                break;
-            }
+        loop {
+            thread::park();
         }
-        self.waiting.fetch_sub(1, Ordering::Relaxed);
-        done
-    }
-
-    /// Returns whether an operation is waiting for free space.
-    pub(super) fn is_lacking(&self) -> bool {
-        self.waiting.load(Ordering::Relaxed) > 0
-    }
-
-    /// Returns whether RocksDB rejects all writes although there is free space again.
-    pub(super) fn must_reopen(&self) -> bool {
-        self.must_reopen.load(Ordering::Relaxed)
-    }
-
-    fn has_room(&self) -> bool {
-        let path = self.dir.join(PROBE);
-        let written = write_probe(&path);
-        // If this fails, the next probe overwrites the file.
-        drop(std::fs::remove_file(&path));
-        written.is_ok()
     }
 }
 
@@ -119,33 +81,10 @@ pub(super) fn remove_drafts(dir: &Path) {
     }
 }
 
-/// Writes a file whose content no file system can compress.
-fn write_probe(path: &Path) -> io::Result<()> {
-    let words = (0..PROBE_BYTES as u64 / 8).map(|word| xxh3_64(&word.to_le_bytes()));
-    let content: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
-    let mut file = File::create(path)?;
-    file.write_all(&content)?;
-    file.sync_all()
-}
-
-fn lack<T, E: AsRef<str>>(done: &Result<T, E>) -> Option<Lack> {
-    lack_in(done.as_ref().err()?.as_ref())
-}
-
-/// Recognizes a full disk by the text of an error, because RocksDB's C interface returns nothing else.
-fn lack_in(error: &str) -> Option<Lack> {
-    if error.contains("No space left on device") {
-        Some(Lack::Space)
-    } else if error.contains("Disk quota exceeded") {
-        Some(Lack::Quota)
-    } else {
-        None
-    }
-}
-
-/// Returns whether the text of an error, from RocksDB or from a file operation, says that the disk is full.
+/// Returns whether the text of an error, from RocksDB or from a file operation, says that the disk is full, has no inodes left, or is
+/// over quota. RocksDB's C interface returns nothing but that text.
 pub(crate) fn says_full(error: &str) -> bool {
-    lack_in(error).is_some()
+    error.contains("No space left on device") || error.contains("Disk quota exceeded")
 }
 
 #[cfg(test)]
@@ -159,24 +98,25 @@ mod tests {
     const BROKEN: &str = "IO error: While fsync: state/000012.sst: Input/output error";
 
     #[test]
-    fn only_a_full_disk_is_waited_for_and_known_to_be_full_meanwhile() {
-        let room = Room::new(Path::new("state"));
-        assert_eq!(room.wait(|| Err::<(), _>(FULL)), Err(FULL));
-        room.begin_to_wait();
-        let mut attempts = 0;
-        let done = room.wait(|| {
-            attempts += 1;
-            match attempts {
-                1 => Err(FULL),
-                _ => {
-                    assert!(room.is_lacking());
-                    Ok(())
-                }
-            }
-        });
-        assert_eq!((done, attempts), (Ok(()), 2));
-        assert!(!room.is_lacking());
-        assert_eq!(room.wait(|| Err::<(), _>(BROKEN)), Err(BROKEN));
+    fn no_write_reaches_the_database_after_a_full_disk() {
+        for full in [FULL, USED_UP] {
+            let room = Room::new();
+            assert_eq!(room.attempt(|| Err::<(), _>(BROKEN)), Err(BROKEN));
+            assert_eq!(room.attempt(|| Ok(1)), Ok(1));
+            assert!(!room.was_full());
+            assert_eq!(room.attempt(|| Err::<(), _>(full)), Err(full));
+            assert!(room.was_full());
+            assert_eq!(room.attempt(|| Ok(2)), Err(full));
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "told of IO error: No space left")]
+    fn the_owner_is_told_of_a_full_disk_instead_of_the_caller() {
+        let room = Room::new();
+        room.halt_when_full(Box::new(|cause| panic!("told of {cause}")));
+        assert_eq!(room.attempt(|| Err::<(), _>(BROKEN)), Err(BROKEN));
+        assert_eq!(room.attempt(|| Err::<(), _>(FULL)), Err(FULL));
     }
 
     #[test]
@@ -195,25 +135,5 @@ mod tests {
         remove_drafts(dir.path());
         let left = files.map(|name| dir.path().join(name).exists());
         assert_eq!(left, [true, false, true, true, false]);
-    }
-
-    #[test]
-    fn a_quota_is_waited_for_until_a_file_fits_and_then_the_database_must_be_reopened() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let state_dir = dir.path().join("state");
-        let room = Room::new(&state_dir);
-        room.begin_to_wait();
-        let mut attempts = 0;
-        let done = room.wait(|| {
-            attempts += 1;
-            if attempts == 2 {
-                assert!(room.is_lacking() && !room.must_reopen());
-                std::fs::create_dir(&state_dir).expect("made");
-            }
-            Err::<(), _>(USED_UP)
-        });
-        assert_eq!((done, attempts), (Err(USED_UP), 3));
-        assert!(room.must_reopen());
-        assert_eq!(std::fs::read_dir(&state_dir).expect("listed").count(), 0);
     }
 }

@@ -48,28 +48,27 @@ impl Database {
     pub(super) fn put_fact(&self, key: &[u8], value: &[u8]) -> Result<(), TableFault> {
         let mut batch = WriteBatch::new();
         batch.put_cf(&self.family(FAMILY)?, key, value);
-        self.write_facts(&batch)
+        self.write_facts(batch)
     }
 
     /// Writes a file whose first and last key has `key_bytes` bytes, and compacts it away. No fact changes.
     pub(super) fn write_and_drop_long_key(&self, key_bytes: usize) -> Result<(), TableFault> {
         let (mut batch, family) = (WriteBatch::new(), self.family(FAMILY)?);
         batch.delete_cf(&family, vec![b'z'; key_bytes]);
-        self.write_facts(&batch)?;
+        self.write_facts(batch)?;
         self.compact(&family);
         Ok(())
     }
 
-    fn write_facts(&self, batch: &WriteBatch) -> Result<(), TableFault> {
+    fn write_facts(&self, batch: WriteBatch) -> Result<(), TableFault> {
         let family = self.family(FAMILY)?;
         let mut unlogged = WriteOptions::new();
         unlogged.disable_wal(true);
         let write = || {
-            let batch = WriteBatch::from_data(batch.data());
             self.db.write_opt(batch, &unlogged)?;
             self.db.flush_cf(&family)
         };
-        let written = self.room.wait(write);
+        let written = self.room.attempt(write);
         written.map_err(|error| fault(FAMILY, error))
     }
 
@@ -95,14 +94,14 @@ impl Database {
                 encode_incarnation(copy.number),
             );
         }
-        self.write_facts(&batch)
+        self.write_facts(batch)
     }
 
     /// Durably records that the partition has no rows.
     pub(super) fn make_none_current(&self, partition: PartitionId) -> Result<(), TableFault> {
         let mut batch = WriteBatch::new();
         batch.delete_cf(&self.family(FAMILY)?, incarnation_key(partition));
-        self.write_facts(&batch)
+        self.write_facts(batch)
     }
 
     /// Returns the partitions that have an incarnation in use, in ascending order.

@@ -58,6 +58,11 @@ impl Tuning {
         self.config.automatic_blob_gc
     }
 
+    /// Returns the memory that all write buffers take now.
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        self.write_buffers.get_usage() as u64
+    }
+
     pub(super) fn database(&self) -> Options {
         let mut options = Options::default();
         options.create_if_missing(true);

@@ -123,14 +123,14 @@ impl Rows for RocksRows {
         if self.database.tuning.has_automatic_blob_gc() {
             BlobFiles::of(&self.database, family.clone()).adjust_automatic_gc(&self.family);
         }
-        let written = self.database.room.wait(write);
+        let written = self.database.room.attempt(write);
         written.map_err(|error| self.broken(error))
     }
 
     fn flush(&self) -> Result<(), TableFault> {
         let family = self.family()?;
         let flush = || self.database.db.flush_cf(&family);
-        let flushed = self.database.room.wait(flush);
+        let flushed = self.database.room.attempt(flush);
         flushed.map_err(|error| self.broken(error))
     }
 }

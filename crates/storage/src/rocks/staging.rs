@@ -149,11 +149,10 @@ impl Database {
         // Links instead of copies; the ingested files are synced before the call returns.
         options.set_move_files(true);
         let ingest = || {
-            let files = files.clone();
             self.db
                 .ingest_external_file_cf_opts(&family, &options, files)
         };
-        let ingested = self.room.wait(ingest);
+        let ingested = self.room.attempt(ingest);
         ingested.map_err(|error| fault(&name, error))
     }
 }

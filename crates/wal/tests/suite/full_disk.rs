@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use longhaul_wal::testing::SimFiles;
 use longhaul_wal::{Config, Progress};
@@ -60,6 +61,19 @@ fn a_log_says_that_it_waits_for_room() {
     });
     assert!(!wal.lacks_room());
     assert_eq!(log.durable_index(), Some(19));
+}
+
+#[test]
+fn a_reported_full_disk_lasts_although_the_log_still_writes() {
+    let Node { wal, mut writer } = Node::open(&SimFiles::new()).expect("a first start");
+    let (log, acks) = (wal.group(A), Acks::default());
+    assert_eq!(log.stalled_for(Instant::now()), Duration::ZERO);
+    wal.report_full_disk();
+    log.append(entries(ENTRIES, 1_000), acks.next());
+    while writer.run_once() == Progress::Worked {}
+    assert_eq!(log.durable_index(), Some(19));
+    assert!(wal.lacks_room() && log.full_for(Duration::ZERO).is_some());
+    assert!(log.stalled_for(Instant::now()) > Duration::ZERO);
 }
 
 #[test]
