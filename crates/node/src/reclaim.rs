@@ -57,7 +57,7 @@ impl Removed {
 }
 
 impl Reclaimer {
-    /// Compacts partitions from which much was purged, or whose files hold much garbage. Never returns.
+    /// Compacts partitions from which much was purged, or whose files hold much garbage or are too small. Never returns.
     pub(crate) async fn make_room(self) {
         let mut known: BTreeMap<PartitionId, Removed> = BTreeMap::new();
         loop {
@@ -71,7 +71,7 @@ impl Reclaimer {
                 }
                 let (store, id) = (&self.files.store, partition.id());
                 let is_due = removed.is_worth_compacting(now, store.file_bytes(id))
-                    || store.has_much_garbage(id);
+                    || store.needs_compaction(id);
                 if is_due && self.compact(&partition).await {
                     removed.compacted = now;
                 }

@@ -279,9 +279,9 @@ impl Store for RocksStore {
         !self.database.ends_compactions.load(Ordering::Relaxed) && !self.database.room.was_full()
     }
 
-    fn has_much_garbage(&self, partition: PartitionId) -> bool {
+    fn needs_compaction(&self, partition: PartitionId) -> bool {
         self.blob_files(partition)
-            .is_some_and(|it| it.have_much_garbage())
+            .is_some_and(|it| it.need_rewrite())
     }
 
     fn erase_garbage(&self, partition: PartitionId) -> bool {
@@ -363,6 +363,7 @@ impl Database {
 
     fn create_copy(&self, copy: Incarnation) -> Result<(), TableFault> {
         let name = copy.name();
+        self.tuning.expect_partitions(self.all_current()?.len() + 1);
         let create = || self.db.create_cf(&name, &self.tuning.partition());
         let created = self.room.attempt(create);
         created.map_err(|error| fault(&name, error))

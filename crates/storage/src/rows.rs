@@ -207,14 +207,15 @@ pub trait Store: Send + Sync {
     }
 
     /// Rewrites a partition's files without the rows that were removed or replaced. Their payloads stay in files that are mostly still in
-    /// use. Blocks for a long time. Returns whether it has got to the end: see [`Store::end_compactions`].
+    /// use. Merges small files. Blocks for a long time. Returns whether it has got to the end: see [`Store::end_compactions`].
     #[must_use]
     fn compact(&self, _partition: PartitionId) -> bool {
         true
     }
 
-    /// Returns whether removed payloads take up so much of a partition's files that [`Store::compact`] should be called.
-    fn has_much_garbage(&self, _partition: PartitionId) -> bool {
+    /// Returns whether [`Store::compact`] should be called, because removed payloads take up much of a partition's files, or because it
+    /// has too many small ones.
+    fn needs_compaction(&self, _partition: PartitionId) -> bool {
         false
     }
 

@@ -1,9 +1,9 @@
-//! Garbage collection for the blob files that hold a partition's large values.
+//! Garbage collection and merging for the blob files that hold a partition's large values.
 //!
 //! A flush writes one blob file, and RocksDB deletes it once all of its values have been removed. With a uniform retention period,
 //! that is all it takes. RocksDB's own garbage collection would rewrite the oldest files in every compaction, just before they
-//! expire, so it is only switched on here: when long-lived values pin too much garbage, for erasure, and as needed in a store
-//! with [`crate::Config::automatic_blob_gc`].
+//! expire, so it is only switched on here: when long-lived values pin too much garbage, when there are too many small files, and for
+//! erasure. A store with [`crate::Config::automatic_blob_gc`] leaves the first two to RocksDB's own compactions.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ const GARBAGE_BYTES_MIN: u64 = 16 << 20;
 /// output of an automatic one that was already running.
 const FRUITLESS_REWRITES_MAX: usize = 3;
 
-/// Small files are merged when there are this many more than one per [`SMALL_FILE_BYTES`]. That rewrites all files, but only after
-/// so many flushes that each accounts for about [`SMALL_FILE_BYTES`].
-const SPARE_FILES: u64 = 256;
-const SMALL_FILE_BYTES: u64 = 1 << 20;
+/// Files are merged when there are this many more than one per [`FILE_BYTES`] of the partition. A merge rewrites at most that much for
+/// each file that it removes, so that is also the most that a flush can cost later. Larger files are never merged, and expire whole.
+const SPARE_FILES: u64 = 16;
+const FILE_BYTES: u64 = 256 << 10;
 
 /// The option that makes compactions rewrite the oldest files.
 const GC_SWITCH: &str = "enable_blob_garbage_collection";
@@ -52,22 +52,25 @@ impl<'a> BlobFiles<'a> {
         self.property("rocksdb.live-blob-file-size")
     }
 
-    /// Returns whether there is much garbage, and enough free space to collect some of it.
-    pub(super) fn have_much_garbage(&self) -> bool {
+    /// Returns whether there is much garbage or there are too many files, and enough free space to do something about it.
+    pub(super) fn need_rewrite(&self) -> bool {
         let garbage_bytes = self.property("rocksdb.live-blob-file-garbage-size");
         // The SST files count too, because they are rewritten as well.
         let all_bytes = self.bytes() + self.sst_bytes();
-        garbage_bytes >= GARBAGE_BYTES_MIN.max(all_bytes / GARBAGE_PART)
-            && self
-                .list()
-                .is_some_and(|it| self.affordable(&it[..worth_rewriting(&it)]) > 0)
+        let has_much_garbage = garbage_bytes >= GARBAGE_BYTES_MIN.max(all_bytes / GARBAGE_PART);
+        let are_too_many =
+            self.property("rocksdb.num-blob-files") > SPARE_FILES + all_bytes / FILE_BYTES;
+        // Listing the files is much slower than reading their totals.
+        (has_much_garbage || are_too_many)
+            && self.list().is_some_and(|files| {
+                let collectable = self.affordable(&files[..worth_rewriting(&files)]);
+                (has_much_garbage && collectable > 0) || self.mergeable(&files) > 0
+            })
     }
 
     /// Lets RocksDB's own compactions rewrite the oldest files if, and only if, that is needed now.
     pub(super) fn adjust_automatic_gc(&self, family: &str) {
-        let files = self.property("rocksdb.num-blob-files");
-        let is_needed =
-            files > SPARE_FILES + self.bytes() / SMALL_FILE_BYTES || self.have_much_garbage();
+        let is_needed = self.need_rewrite();
         let mut collected = self.database.collecting.lock();
         let has_changed = match is_needed {
             true => collected.insert(family.to_owned()),
@@ -78,12 +81,12 @@ impl<'a> BlobFiles<'a> {
         }
     }
 
-    /// Rewrites the oldest files, as far as that frees enough space. A removed value only counts as garbage after a compaction has
-    /// dropped its key.
+    /// Rewrites the oldest files, as far as that frees enough space or removes enough files. A removed value only counts as garbage
+    /// after a compaction has dropped its key.
     pub(super) fn collect_garbage(&self) {
         let _collecting = self.database.collecting.lock();
         if let Some(files) = self.list() {
-            self.rewrite_oldest(&files, worth_rewriting(&files));
+            self.rewrite_oldest(&files, worth_rewriting(&files).max(self.mergeable(&files)));
         }
     }
 
@@ -115,6 +118,11 @@ impl<'a> BlobFiles<'a> {
         let disk = rustix::fs::statvfs(self.database.db.path());
         let free = disk.map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize));
         fitting(files, free.saturating_sub(self.sst_bytes()) / 2)
+    }
+
+    /// Returns how many of the oldest files should and can be merged.
+    fn mergeable(&self, files: &[BlobFile]) -> usize {
+        worth_merging(&files[..self.affordable(files)], self.sst_bytes())
     }
 
     fn sst_bytes(&self) -> u64 {
@@ -169,6 +177,10 @@ impl<'a> BlobFiles<'a> {
 }
 
 impl BlobFile {
+    fn live_bytes(self) -> u64 {
+        self.bytes.saturating_sub(self.garbage_bytes)
+    }
+
     fn parse(line: &str) -> Option<Self> {
         let field = |name: &str| {
             line.split_once(name)?
@@ -188,19 +200,35 @@ impl BlobFile {
 
 /// Returns the number of oldest files for which the freed space outweighs the rewritten bytes the most.
 fn worth_rewriting(files: &[BlobFile]) -> usize {
-    let (mut gain, mut best) = (0, (0, 0));
-    for (count, file) in (1..).zip(files) {
-        gain += i128::from(file.garbage_bytes * GARBAGE_PART) - i128::from(file.bytes);
-        best = best.max((gain, count));
+    let gain = |it: &BlobFile| i128::from(it.garbage_bytes * GARBAGE_PART) - i128::from(it.bytes);
+    best_prefix(files, gain).1
+}
+
+/// Returns the number of oldest files for which the removed files outweigh the rewritten bytes the most, or 0 if that gains too little.
+fn worth_merging(files: &[BlobFile], sst_bytes: u64) -> usize {
+    let gain = |it: &BlobFile| i128::from(FILE_BYTES) - i128::from(it.live_bytes());
+    let (gain, count) = best_prefix(files, gain);
+    match gain > i128::from(SPARE_FILES * FILE_BYTES + sst_bytes) {
+        true => count,
+        false => 0,
     }
-    best.1
+}
+
+/// Returns the highest sum of gains that any number of oldest files has, and that number.
+fn best_prefix(files: &[BlobFile], gain: impl Fn(&BlobFile) -> i128) -> (i128, usize) {
+    let (mut sum, mut best) = (0, (0, 0));
+    for (count, file) in (1..).zip(files) {
+        sum += gain(file);
+        best = best.max((sum, count));
+    }
+    best
 }
 
 /// Returns the number of oldest files whose live values fit into `room` bytes.
 fn fitting(files: &[BlobFile], room: u64) -> usize {
     let mut live_bytes = 0;
     let fits = |file: &&BlobFile| {
-        live_bytes += file.bytes.saturating_sub(file.garbage_bytes);
+        live_bytes += file.live_bytes();
         live_bytes <= room
     };
     files.iter().take_while(fits).count()
@@ -304,9 +332,9 @@ mod tests {
         store.database.compact(&store.family_of(PARTITION).unwrap());
         let before = numbers(store);
         assert!(store.file_bytes(PARTITION) > GARBAGE_BYTES_MIN);
-        assert!(store.has_much_garbage(PARTITION));
+        assert!(store.needs_compaction(PARTITION));
         assert!(store.compact(PARTITION));
-        assert!(!store.has_much_garbage(PARTITION));
+        assert!(!store.needs_compaction(PARTITION));
         assert!(store.file_bytes(PARTITION) < 1 << 20);
         assert_eq!(numbers(store)[0], before[1], "the clean file stays");
         assert!(is_intact(store, 0));
@@ -353,10 +381,60 @@ mod tests {
 
     #[test]
     fn automatic_collection_rewrites_clean_files_only_if_there_are_too_many() {
-        for (rounds, files) in [(48, 48..=48), (320, 1..=SPARE_FILES as usize + 16)] {
+        for (rounds, files) in [(16, 16..=16), (160, 1..=SPARE_FILES as usize + 16)] {
             let dir = tempfile::tempdir().unwrap();
             let found = numbers(&after_flushes(dir.path(), rounds, 0)).len();
             assert!(files.contains(&found), "{found} after {rounds} flushes");
+        }
+    }
+
+    #[test]
+    fn small_files_are_merged_once_there_are_too_many() {
+        let disk = OnDisk::new();
+        let store = disk.rocks();
+        let (rows, small) = (store.partition(PARTITION).unwrap(), value(0));
+        let small = &small[..4 << 10];
+        let mut merges = 0;
+        for key in 0..60 {
+            let mut batch = RowBatch::default();
+            batch.put(&[b'h', key], small);
+            rows.write(batch).unwrap();
+            rows.flush().unwrap();
+            if store.needs_compaction(PARTITION) {
+                assert!(store.compact(PARTITION));
+                merges += 1;
+            }
+            assert!(numbers(store).len() <= SPARE_FILES as usize + 4);
+        }
+        assert!((3..=6).contains(&merges), "{merges}");
+        for key in 0..60 {
+            assert_eq!(rows.get(&[b'h', key]).unwrap().unwrap(), small);
+        }
+    }
+
+    #[test]
+    fn merges_bound_the_files_and_the_rewritten_bytes_for_any_size_of_flushes() {
+        const FLUSHES: u64 = 2_000;
+        let file = |bytes| BlobFile {
+            number: 0,
+            bytes,
+            garbage_bytes: 0,
+        };
+        for flush_bytes in [2 << 10, 30 << 10, 200 << 10, FILE_BYTES, 8 << 20] {
+            let (mut files, mut rewritten) = (Vec::new(), 0);
+            for flushes in 1..=FLUSHES {
+                files.push(file(flush_bytes));
+                let count = worth_merging(&files, 0);
+                if count > 0 {
+                    let merged: u64 = files.drain(..count).map(|it| it.bytes).sum();
+                    files.push(file(merged));
+                    rewritten += merged;
+                }
+                let files_max = SPARE_FILES + 1 + flushes * flush_bytes / FILE_BYTES;
+                assert!(files.len() as u64 <= files_max, "{flush_bytes}");
+            }
+            assert!(rewritten <= FLUSHES * FILE_BYTES, "{flush_bytes}");
+            assert_eq!(rewritten == 0, flush_bytes >= FILE_BYTES);
         }
     }
 

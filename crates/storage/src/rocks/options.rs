@@ -1,5 +1,7 @@
 //! Options of RocksDB, chosen for little memory, few threads, and no background work while idle.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, LogLevel, Options,
     WriteBufferManager,
@@ -10,10 +12,15 @@ use crate::config::Config;
 /// Size of the Bloom filters. Most lookups are for keys that do not exist, because every creation begins with one. With
 /// ten bits per key, 1 in 100 of these reads from disk.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// Part of a write buffer that its own Bloom filter takes. This is more than ten bits per row of 100 bytes.
-const WRITE_BUFFER_FILTER_PART: f64 = 0.02;
-/// With more partitions than this, their write buffers are flushed long before they are full, so the filters are smaller.
-const FULL_FILTERS_MAX: usize = 32;
+/// A write buffer's own Bloom filter takes at most one part in this many. That is more than ten bits per row of 100 bytes.
+const WRITE_BUFFER_FILTER_PART: usize = 50;
+/// The filters of all write buffers may take one part in this many of their shared memory, and their partly used blocks half as much.
+const OVERHEAD_PART: usize = 16;
+/// That memory is divided among at least this many partitions, because a node may get more of them while it runs.
+const PARTITIONS_MIN: usize = 16;
+/// RocksDB's own bounds for the blocks in which a write buffer takes its memory.
+const ARENA_BLOCK_BYTES_MIN: usize = 4 << 10;
+const ARENA_BLOCK_BYTES_MAX: usize = 1 << 20;
 const BLOCK_BYTES: usize = 8 << 10;
 /// Values of this size go into blob files, which compactions do not rewrite. Smaller values compress better together, in blocks.
 pub(super) const BLOB_BYTES_MIN: usize = 2 << 10;
@@ -35,15 +42,38 @@ pub(super) struct Tuning {
     config: Config,
     blocks: Cache,
     write_buffers: WriteBufferManager,
-    filter_part: f64,
+    /// The most partitions that the database has had since it was opened.
+    partitions: AtomicUsize,
+}
+
+/// The memory that a partition's write buffer takes however few rows it holds. RocksDB counts it toward the shared limit, and would
+/// flush at every write if that of all partitions came close to the limit.
+#[derive(Clone, Copy, Debug)]
+struct Overhead {
+    filter_bytes: usize,
+    arena_block_bytes: usize,
+}
+
+impl Overhead {
+    fn of(config: &Config, partitions: usize) -> Self {
+        let buffer_bytes = config.partition_write_buffer_bytes;
+        let share = config.write_buffers_bytes / OVERHEAD_PART / partitions.max(PARTITIONS_MIN);
+        let block_bytes = (share / 2)
+            .min(buffer_bytes / 8)
+            .clamp(ARENA_BLOCK_BYTES_MIN, ARENA_BLOCK_BYTES_MAX);
+        Self {
+            filter_bytes: share.min(buffer_bytes / WRITE_BUFFER_FILTER_PART),
+            // The allocator would round other sizes up.
+            arena_block_bytes: 1 << block_bytes.ilog2(),
+        }
+    }
 }
 
 impl Tuning {
     /// Returns the options for a database that is opened with about this many partitions.
     pub(super) fn new(config: &Config, partitions: usize) -> Self {
         Self {
-            filter_part: WRITE_BUFFER_FILTER_PART
-                / partitions.div_ceil(FULL_FILTERS_MAX).max(1) as f64,
+            partitions: AtomicUsize::new(partitions),
             config: config.clone(),
             blocks: Cache::new_hyper_clock_cache(config.block_cache_bytes, 0),
             // Writes never stall because of the memory limit, because other threads wait for the writing thread.
@@ -52,6 +82,11 @@ impl Tuning {
                 false,
             ),
         }
+    }
+
+    /// Makes the options of further column families fit this many partitions.
+    pub(super) fn expect_partitions(&self, partitions: usize) {
+        self.partitions.fetch_max(partitions, Ordering::Relaxed);
     }
 
     pub(super) fn has_automatic_blob_gc(&self) -> bool {
@@ -105,10 +140,13 @@ impl Tuning {
         let file_bytes = base_level_bytes / 2;
         let mut options = options_without_setters(file_bytes);
         options.set_block_based_table_factory(&table);
-        options.set_write_buffer_size(self.config.partition_write_buffer_bytes);
+        let buffer_bytes = self.config.partition_write_buffer_bytes;
+        let overhead = Overhead::of(&self.config, self.partitions.load(Ordering::Relaxed));
+        options.set_write_buffer_size(buffer_bytes);
+        options.set_arena_block_size(overhead.arena_block_bytes);
         // The creation of an instance first looks up its key, which usually does not exist.
         options.set_memtable_whole_key_filtering(true);
-        options.set_memtable_prefix_bloom_ratio(self.filter_part);
+        options.set_memtable_prefix_bloom_ratio(overhead.filter_bytes as f64 / buffer_bytes as f64);
         // Also for flushes, because the chunks of slow orchestrations are often too small for blob files.
         options.set_compression_type(DBCompressionType::Zstd);
         options.set_level_compaction_dynamic_level_bytes(true);
@@ -143,4 +181,61 @@ fn options_without_setters(file_bytes: u64) -> Options {
     );
     let options = Options::default().get_options_from_string(text);
     options.expect("the build has checked the version of RocksDB")
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_types::PartitionId;
+
+    use super::*;
+    use crate::RocksStore;
+    use crate::rows::{RowBatch, Rows, Store};
+
+    fn config(write_buffers_mib: usize) -> Config {
+        Config {
+            write_buffers_bytes: write_buffers_mib << 20,
+            partition_write_buffer_bytes: write_buffers_mib << 18,
+            ..Config::default()
+        }
+    }
+
+    #[test]
+    fn most_of_the_write_buffers_is_left_for_rows_even_if_partitions_arrive_one_by_one() {
+        for (mib, partitions) in [(4, 128), (16, 32), (16, 512), (64, 1_024), (2_048, 1_024)] {
+            let config = config(mib);
+            let bytes = |partitions| {
+                let overhead = Overhead::of(&config, partitions);
+                overhead.filter_bytes + overhead.arena_block_bytes
+            };
+            assert!(partitions * bytes(partitions) <= config.write_buffers_bytes / 4);
+            let one_by_one: usize = (1..=partitions).map(bytes).sum();
+            assert!(
+                one_by_one <= config.write_buffers_bytes * 3 / 5,
+                "{mib} MiB"
+            );
+        }
+    }
+
+    #[test]
+    fn a_few_writes_to_many_partitions_cause_no_flush() {
+        for (mib, partitions, first_partitions) in [(16, 32, 32), (4, 64, 64), (4, 40, 0)] {
+            let dir = tempfile::tempdir().unwrap();
+            let config = Config {
+                first_partitions,
+                ..config(mib)
+            };
+            let store = RocksStore::open(dir.path(), &config).unwrap();
+            for round in 0..3 {
+                for id in 0..partitions {
+                    let mut batch = RowBatch::default();
+                    batch.put(&[b'h', round], &[round; 4 << 10]);
+                    store.rows(PartitionId(id)).unwrap().write(batch).unwrap();
+                }
+            }
+            let wait = rocksdb::WaitForCompactOptions::default();
+            store.database.db.wait_for_compact(&wait).unwrap();
+            let flushed = (0..partitions).map(|id| store.file_bytes(PartitionId(id)));
+            assert_eq!(flushed.sum::<u64>(), 0, "{partitions} in {mib} MiB");
+        }
+    }
 }
