@@ -1,7 +1,7 @@
 //! Configuration of a log: sizes, paths, and callbacks to the embedding program.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -137,12 +137,18 @@ pub enum ConfigError {
 /// Receives the first fault. Called at most once.
 type OnFault = Arc<dyn Fn(WalFault) + Send + Sync>;
 
+/// Receives a damaged segment, and a description of the damage.
+type OnDamage = Arc<dyn Fn(&Path, &dyn fmt::Display) + Send + Sync>;
+
 /// Callbacks to the embedding program.
 #[derive(Clone)]
 pub struct Hooks {
     /// Called by the writer on the first fault, before any operation fails with it. The server ends
     /// the process here.
     pub on_fault: OnFault,
+    /// Called whenever a reader, the writer or [`crate::Wal::verify`] finds a damaged segment,
+    /// before the operation fails. It must not call the log.
+    pub on_damage: OnDamage,
     /// Receives size and duration of every batch, for metrics.
     pub observer: Arc<dyn Observer>,
     /// Called when an operation was queued or the log is being closed. Only needed by callers that
@@ -158,6 +164,7 @@ impl Default for Hooks {
     fn default() -> Hooks {
         Hooks {
             on_fault: Arc::new(|_| {}),
+            on_damage: Arc::new(|_, _| {}),
             observer: Arc::new(()),
             wake: Arc::new(|| {}),
             pause: Arc::new(std::thread::sleep),

@@ -4,7 +4,7 @@
 //! ([`OpenError::is_full`]) or if another process still has the log open ([`OpenError::Locked`]).
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use thiserror::Error;
@@ -32,6 +32,13 @@ impl FileError {
             kind,
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
         )
+    }
+
+    /// Returns whether the disk cannot read the bytes, or the file ends before them.
+    fn is_unreadable(&self) -> bool {
+        let is_lost = self.source.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+            || self.source.kind() == io::ErrorKind::UnexpectedEof;
+        self.action == "read" && is_lost
     }
 }
 
@@ -82,6 +89,17 @@ pub enum WalFault {
     Panicked,
 }
 
+impl WalFault {
+    /// Returns the segment that no longer has the bytes that were written, if that is the cause.
+    pub(crate) fn damaged_file(&self) -> Option<&Path> {
+        match self {
+            WalFault::Damaged { path, .. } => Some(path),
+            WalFault::File(error) if error.is_unreadable() => Some(&error.path),
+            _ => None,
+        }
+    }
+}
+
 /// An error on opening the log.
 #[derive(Clone, Debug, Error)]
 pub enum OpenError {
@@ -126,9 +144,7 @@ pub enum OpenError {
     },
     /// The log exists, but its watermark is missing or unreadable. Without the watermark, missing
     /// batches at the end of the log would go undetected.
-    #[error(
-        "the watermark {path} {reason}, so the log cannot be checked for lost records; {REPLACE}"
-    )]
+    #[error("the watermark {path} {reason}, so the log cannot be checked for lost records")]
     WatermarkLost {
         /// The path of the watermark.
         path: PathBuf,
@@ -136,7 +152,7 @@ pub enum OpenError {
         reason: &'static str,
     },
     /// Acknowledged records are missing.
-    #[error("the log in {dir} lost acknowledged records: {loss}; {REPLACE}")]
+    #[error("the log in {dir} lost acknowledged records: {loss}")]
     LogLost {
         /// The log's directory.
         dir: PathBuf,
@@ -144,7 +160,7 @@ pub enum OpenError {
         loss: Loss,
     },
     /// Synced bytes have changed on disk.
-    #[error("{path} is damaged at byte {offset}: {reason}; {REPLACE}")]
+    #[error("{path} is damaged at byte {offset}: {reason}")]
     Damaged {
         /// The damaged file.
         path: PathBuf,
@@ -161,12 +177,23 @@ impl OpenError {
     pub fn is_full(&self) -> bool {
         matches!(self, OpenError::File(error) if error.is_full())
     }
+
+    /// Returns the file or directory that has lost data, if that is the cause. A wrong directory,
+    /// missing permissions, a newer format and a full disk are not damage.
+    pub fn damaged_file(&self) -> Option<&Path> {
+        match self {
+            OpenError::Damaged { path, reason, .. } if *reason != UNKNOWN_KIND => Some(path),
+            OpenError::WatermarkLost { path, .. } | OpenError::LogLost { dir: path, .. } => {
+                Some(path)
+            }
+            OpenError::File(error) if error.is_unreadable() => Some(&error.path),
+            _ => None,
+        }
+    }
 }
 
-/// Instructions for the operator of a node whose log is damaged or incomplete.
-const REPLACE: &str = "this node must not vote with an incomplete log: move its data directory \
-    away and let it rejoin its cluster as a new node, or restore a single-node cluster from its \
-    backup";
+/// The reason for rejecting a record with a valid checksum, which a newer release has written.
+pub(crate) const UNKNOWN_KIND: &str = "a record has a kind this release does not know";
 
 /// The part of the log that is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -333,6 +333,7 @@ impl GroupLog {
         drop(index);
         found.truncate(fitting);
         let mut read = read_payloads(&wanted, Form::Uncompressed)
+            .inspect_err(|fault| self.shared.report_damage(fault))
             .map_err(io::Error::from)?
             .into_iter();
         let entries = found.into_iter().map(|(index, term, payload)| {

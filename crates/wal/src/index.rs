@@ -265,6 +265,11 @@ impl Index {
         self.segments.first_key_value().map(|(seq, _)| *seq)
     }
 
+    /// Returns the segments in use, oldest first.
+    pub(crate) fn segments(&self) -> impl Iterator<Item = &Segment> {
+        self.segments.values().map(|usage| &*usage.segment)
+    }
+
     /// Removes the oldest segments as long as they hold no live records, and returns them. Never
     /// removes the newest segment.
     pub(crate) fn take_dead(&mut self) -> Vec<Arc<Segment>> {

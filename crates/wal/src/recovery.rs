@@ -15,7 +15,7 @@ use std::sync::Arc;
 use crate::batch::{Batch, Header as BatchHeader, Position, SECTOR_BYTES};
 use crate::compression::uncompressed_len;
 use crate::config::{Config, Identity};
-use crate::error::{FileError, Loss, OpenError};
+use crate::error::{FileError, Loss, OpenError, UNKNOWN_KIND};
 use crate::index::Index;
 use crate::segment::{Header, SEGMENT_HEADER_BYTES, Segment};
 use crate::volume::{Listing, Volume, read_all, write_at};
@@ -271,7 +271,7 @@ impl Scan<'_> {
         while let Some(batch) = Batch::decode(tail.rest(), tail.salt, tail.position) {
             for record in batch.records() {
                 let Some((offset, record)) = record else {
-                    return Err(tail.damaged("a record has a kind this release does not know"));
+                    return Err(tail.damaged(UNKNOWN_KIND));
                 };
                 if !self.index.admits(&record) {
                     return Err(tail.damaged("a record has an impossible index"));

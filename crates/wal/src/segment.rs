@@ -79,6 +79,17 @@ impl Header {
         seq: u64,
         identity: Identity,
     ) -> Result<Header, OpenError> {
+        Header::decode_start(bytes, bytes.len() as u64, path, seq, identity)
+    }
+
+    /// Does the same for a file of `file_bytes` bytes that begins with `bytes`.
+    pub(crate) fn decode_start(
+        bytes: &[u8],
+        file_bytes: u64,
+        path: PathBuf,
+        seq: u64,
+        identity: Identity,
+    ) -> Result<Header, OpenError> {
         let damaged = |offset, reason| {
             Err(OpenError::Damaged {
                 path: path.clone(),
@@ -125,9 +136,9 @@ impl Header {
         if header.seq != seq {
             return damaged(16, "the segment header belongs to another file name");
         }
-        if header.segment_bytes != bytes.len() as u64 {
+        if header.segment_bytes != file_bytes {
             return damaged(
-                bytes.len() as u64,
+                file_bytes,
                 "the file does not have the length it was created with",
             );
         }

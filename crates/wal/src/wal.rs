@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
@@ -18,6 +19,7 @@ use crate::recovery::{Recovery, recover};
 use crate::room::Room;
 use crate::stall::Stall;
 use crate::stats::{BatchStats, Stats};
+use crate::verification::Verification;
 use crate::view::Group;
 use crate::volume::{Volume, failed};
 use crate::writer::{Progress, Writer};
@@ -27,6 +29,8 @@ use crate::writer::{Progress, Writer};
 pub struct Wal {
     shared: Arc<Shared>,
     recovery: Recovery,
+    volume: Volume,
+    identity: Identity,
     thread: Option<JoinHandle<()>>,
     /// The thread has the other end, and drops it after the writer.
     running: Weak<()>,
@@ -146,11 +150,20 @@ impl Wal {
             }),
             hooks: config.hooks.clone(),
         });
-        let writer = Writer::new(shared.clone(), config, identity, volume, recovered, held);
+        let writer = Writer::new(
+            shared.clone(),
+            config,
+            identity,
+            volume.clone(),
+            recovered,
+            held,
+        );
         Ok((
             Wal {
                 shared,
                 recovery,
+                volume,
+                identity,
                 thread: None,
                 running: Weak::new(),
             },
@@ -201,6 +214,36 @@ impl Wal {
     /// Returns whether a [`Wal::scrub`] is in progress.
     pub fn is_scrubbing(&self) -> bool {
         self.shared.is_scrubbing.load(Ordering::Acquire)
+    }
+
+    /// Continues a pass over the sealed segments, which are all except the newest. Reads whole
+    /// batches of one segment from the disk until it has `bytes_max` bytes, and checks them as a
+    /// start does. Returns true once the pass is complete. Blocks, but does not delay the writer.
+    ///
+    /// # Errors
+    /// The error with which the next start would fail. Damage is also passed to
+    /// [`Hooks::on_damage`]. The pass continues with the next segment.
+    pub fn verify(&self, pass: &mut Verification, bytes_max: u64) -> Result<bool, OpenError> {
+        let in_use = || Vec::from_iter(lock(&self.shared.index).segments().map(|it| it.seq));
+        let Some(seq) = pass.choose_segment(&in_use()) else {
+            return Ok(true);
+        };
+        match pass.step(&self.volume, self.identity, bytes_max) {
+            // The writer may have freed the segment meanwhile, and reused its file.
+            Err(error) if in_use().contains(&seq) => {
+                if let Some(path) = error.damaged_file() {
+                    (self.shared.hooks.on_damage)(path, &error);
+                }
+                Err(error)
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Returns whether `path` is a segment that the next start would read.
+    pub fn uses(&self, path: &Path) -> bool {
+        let index = lock(&self.shared.index);
+        index.segments().any(|segment| segment.path == path)
     }
 
     /// Reports that the node cannot store its state, because the disk is full. The log then counts
@@ -272,7 +315,15 @@ impl Shared {
         }
         status.fault = Some(fault.clone());
         drop(status);
+        self.report_damage(fault);
         (self.hooks.on_fault)(fault.clone());
+    }
+
+    /// Calls [`Hooks::on_damage`] if the fault is caused by a damaged segment.
+    pub(crate) fn report_damage(&self, fault: &WalFault) {
+        if let Some(path) = fault.damaged_file() {
+            (self.hooks.on_damage)(path, fault);
+        }
     }
 
     /// Stops the log permanently and returns the fault. A full disk is an error only while the log

@@ -304,12 +304,7 @@ fn a_node_that_ran_before_notices_that_nothing_is_left() {
         ),
         "{error}"
     );
-    assert!(
-        error
-            .to_string()
-            .contains("rejoin its cluster as a new node"),
-        "it says what to do: {error}"
-    );
+    assert_eq!(error.damaged_file(), Some(std::path::Path::new("data/wal")));
 }
 
 /// Found by fuzzing: the index of an entry overflowed, or took memory for all the entries before it.

@@ -7,3 +7,4 @@ mod crashes;
 mod damage;
 mod full_disk;
 mod real_files;
+mod verification;
