@@ -42,6 +42,7 @@ pub(crate) use state::{decode_file, decode_state, encode_file, encode_state};
 pub struct DecodeFault {
     what: &'static str,
     reason: String,
+    is_damage: bool,
 }
 
 impl DecodeFault {
@@ -49,7 +50,22 @@ impl DecodeFault {
         Self {
             what,
             reason: reason.to_string(),
+            is_damage: false,
         }
+    }
+
+    /// Marks this as the fault of a file that no release can have written.
+    pub(crate) fn of_damage(self) -> Self {
+        Self {
+            is_damage: true,
+            ..self
+        }
+    }
+
+    /// Returns whether a file is certainly damaged, and not written by a newer release.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        self.is_damage
     }
 }
 

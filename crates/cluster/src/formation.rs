@@ -14,12 +14,13 @@
 mod decide;
 mod handler;
 mod record;
+mod rejoin;
 mod service;
 mod transport;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -37,6 +38,7 @@ use self::{
 };
 pub use self::{
     handler::{Denied, FormationHandler},
+    rejoin::{DamageReport, RebuildCheck, recorded_members},
     transport::{CallFailure, FormationTransport, GrpcFormationTransport},
 };
 use crate::catalog::{ClusterSpec, Join};
@@ -81,6 +83,8 @@ pub enum Begin {
     WithPeers,
     /// At once, without calling the peers. Only an operator chooses this.
     Alone,
+    /// Never, because the node has set its damaged data aside. It joins the cluster with this id, and no other.
+    Rejoin([u8; 16]),
 }
 
 /// The response of a node that is asked to describe itself.
@@ -333,6 +337,11 @@ impl Formation {
         self.0.handler.admit_by(meta);
     }
 
+    /// Responds to the reports of damaged nodes with `check`, for as long as that exists.
+    pub fn confirm_rebuilds_by(&self, check: Weak<dyn RebuildCheck>) {
+        self.0.handler.confirm_rebuilds_by(check);
+    }
+
     /// Starts the background jobs. The founder invites the other first nodes. A node that was a member before looks up
     /// the current addresses of its peers.
     fn begin_jobs(&self, record: &Record) {
@@ -380,7 +389,8 @@ impl Forming {
     /// Calls all peers once. Returns whether this node belongs to a cluster afterwards.
     async fn round(&self) -> Result<bool, FormationError> {
         let me = self.handler.me();
-        if self.begin == Begin::Alone || self.others().next().is_none() {
+        let is_alone = self.others().next().is_none();
+        if self.begin == Begin::Alone || (self.begin == Begin::WithPeers && is_alone) {
             return self.found(vec![me.clone()]);
         }
         let asked = self.others().map(|peer| async {
@@ -393,7 +403,11 @@ impl Forming {
         });
         let seen = join_all(asked).await;
         let names: Vec<_> = self.peers.iter().map(|peer| peer.name.clone()).collect();
-        match decide(me, &names, &seen)? {
+        let step = match self.begin {
+            Begin::Rejoin(cluster_id) => rejoin::decide(cluster_id, &seen),
+            Begin::WithPeers | Begin::Alone => decide(me, &names, &seen)?,
+        };
+        match step {
             FormationStep::Found(nodes) => self.found(nodes),
             FormationStep::Join(members) => self.join(&members).await,
             FormationStep::Wait(reasons) => {

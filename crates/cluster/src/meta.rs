@@ -48,6 +48,7 @@ use crate::catalog::{Catalog, ClusterSpec, Command, Join, Reply};
 use crate::controller::{self, Contact};
 use crate::durable_file::DurableFile;
 
+pub use control::SILENCE;
 pub use machine::{Version, read_checkpoint, read_stopped};
 
 /// Id of the meta group.

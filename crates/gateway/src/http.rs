@@ -139,7 +139,7 @@ async fn alive() -> &'static str {
 }
 
 async fn ready(State(readiness): State<Readiness>) -> (StatusCode, String) {
-    match readiness.not_ready() {
+    match readiness.explanation() {
         None => (StatusCode::OK, "ready\n".to_owned()),
         Some(why) => (
             StatusCode::SERVICE_UNAVAILABLE,

@@ -46,6 +46,7 @@ finding_kinds! {
     NodeDown: "node-down", Always;
     ReplicaDown: "replica-down", Always;
     NodeMissing: "node-missing", Always;
+    NodeDamaged: "node-damaged", Always;
     LinkCut: "link-cut", Always;
     SecondCluster: "second-cluster", Always;
     WaitingMemory: "waiting-memory", IfCritical;

@@ -19,6 +19,7 @@ use crate::descriptors::Shares;
 use crate::gauges::WalMeters;
 use crate::machine::Machine;
 use crate::memory::Plan;
+use crate::rejoin::Damage;
 
 /// How long at least a call is retried while its partition has no leader.
 pub const RETRY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -166,6 +167,7 @@ pub(crate) fn wal_config(
     machine: &Machine,
 ) -> longhaul_wal::Config {
     let on_fault = machine.on_fault.clone();
+    let (on_damage, directory) = (on_fault.clone(), data.identity().directory);
     longhaul_wal::Config {
         segment_bytes: config.wal.segment_size.0,
         batch_bytes: config.wal.batch_size.0,
@@ -177,6 +179,9 @@ pub(crate) fn wal_config(
         hooks: longhaul_wal::Hooks {
             on_fault: Arc::new(move |fault| {
                 on_fault.raise(&format_args!("write-ahead log: {fault}"))
+            }),
+            on_damage: Arc::new(move |file, problem| {
+                on_damage.note_damage(Some(Damage::new(directory, file, problem)));
             }),
             observer: Arc::new(WalMeters::register()),
             ..longhaul_wal::Hooks::default()

@@ -22,10 +22,13 @@
 //!   delete-when-unlocked marks the directory of `longhaul dev --ephemeral`
 //!   removed         marks the data of a node that was removed from its cluster
 //!   gone-*/         such data, after the node has joined as a new one; deleted after a day
+//!   damaged/        damaged data, from when the node joins as a new one until its replicas are rebuilt
+//!   rejoin.json     the damage, and the cluster to join; deleted a day after the replicas were rebuilt
 //! ```
 //!
-//! A node detects at its start if another part was lost. It does not repair anything.
+//! A node detects at its start if another part was lost. A member of a cluster then [rejoins](crate::rejoin).
 
+mod damaged;
 mod ephemeral;
 mod identity;
 mod lock;
@@ -46,6 +49,7 @@ use std::time::SystemTime;
 use longhaul_types::NodeId;
 use longhaul_wal::{Files, RealFiles};
 
+pub(crate) use damaged::{DamagedData, RejoinRecord};
 pub use ephemeral::remove_abandoned;
 pub use identity::{Identity, IdentityError, Membership, hex};
 pub use lock::LockError;
@@ -63,6 +67,8 @@ use longhaul_cluster::durable_file::{DurableFile, failed};
 pub struct DataDir {
     dir: Directory,
     identity: Identity,
+    /// Why the stored identity cannot be used. The node must not start with the one above then.
+    identity_damage: Option<String>,
     reserve: Reserve,
     /// Declared before the lock, so that the directory is deleted while it is still locked.
     ephemeral: Option<EphemeralDir>,
@@ -235,6 +241,7 @@ impl DataDir {
             removed::set_aside(&path, fresh.now, sync)?;
         }
         removed::clean(&path, fresh.now)?;
+        damaged::finish_moving(&path, fresh, sync)?;
         let (files, reserve) = (Arc::new(RealFiles), Reserve::of(&path));
         Ok(Self {
             reserve,
@@ -270,6 +277,7 @@ impl DataDir {
         Ok(Self {
             dir,
             identity,
+            identity_damage: None,
             reserve: Reserve::default(),
             _lock: None,
             ephemeral: None,

@@ -23,6 +23,13 @@ const OWNER_FACT: &[u8] = b"owner";
 /// How often [`Files::closed`] checks.
 const CLOSED_INTERVAL: Duration = Duration::from_millis(1);
 
+/// The state is new, although the node has a log.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "is missing, though this directory was used before, and the log alone does not hold everything"
+)]
+pub(crate) struct StateMissing;
+
 /// Where a node keeps its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataLocation {
@@ -42,9 +49,10 @@ impl DataLocation {
             rejoin: config.node.rejoin,
             ..machine.fresh_directory()
         };
-        let dir = config.node.data_dir.clone();
+        let (dir, is_clustered) = (config.node.data_dir.clone(), config.is_clustered());
         let open = move || {
             Ok(match self {
+                Self::Configured if is_clustered => DataDir::open_of_member(&dir, fresh)?,
                 Self::Configured => DataDir::open(&dir, fresh)?,
                 Self::Ephemeral => DataDir::ephemeral(fresh)?,
             })
@@ -154,10 +162,7 @@ fn check_owner(store: &dyn Store, identity: &Identity, has_log: bool) -> anyhow:
         Some(_) => {
             bail!("belongs to another node; never combine files from several data directories")
         }
-        None if has_log => bail!(
-            "is missing, though this directory was used before; the log alone does not hold everything, so restore \
-             the whole directory from a copy, or empty it and let the node join as a new one"
-        ),
+        None if has_log => Err(StateMissing.into()),
         None => Ok(store.put_node_fact(OWNER_FACT, &ours)?),
     }
 }

@@ -7,6 +7,7 @@
 //! Components ─┘                    ├─► hubs            the task hubs
 //!                                  ├─► backup          copies the logs that it leads to a bucket
 //!                                  └─► background      retention, erasing, held logs, and the reserve on the disk
+//! rejoin                           replaces a damaged data directory with data from the other nodes
 //! restore                          fills a data directory from a backup
 //! standby                          follows a bucket, and becomes such a directory when it is promoted
 //! recover                          fills one from the last replicas of a cluster
@@ -42,6 +43,7 @@ pub mod peer_port;
 pub mod readiness;
 mod reclaim;
 pub mod recover;
+pub mod rejoin;
 mod replicas;
 pub mod restore;
 pub mod seal;

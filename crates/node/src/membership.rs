@@ -49,7 +49,7 @@ pub(crate) struct Member {
     pub(crate) calls: Arc<dyn FormationTransport>,
     first: Option<FirstNodes>,
     described: Join,
-    formation: Formation,
+    pub(crate) formation: Formation,
     addresses: AddressBook,
 }
 
@@ -68,17 +68,28 @@ pub(crate) async fn become_member(
     let mut port = endpoints.peers;
     let transport = port.calls();
     let membership = data.identity().membership;
+    let (mut peers, mut begin) = (peers(config), Begin::WithPeers);
+    if membership.is_none()
+        && let Some(record) = data.damaged_data().record()?
+    {
+        peers.extend(record.members());
+        begin = Begin::Rejoin(record.cluster_id);
+    }
     let formation = Formation::new(FormationSetup {
         me: described.clone(),
-        peers: peers(config),
+        peers,
         known: membership
             .map(|Membership { cluster_id, node }| ClusterMembership { cluster_id, node }),
-        begin: Begin::WithPeers,
+        begin,
         spec,
         record: data.formation_record(),
         transport: transport.clone(),
     })?;
     let logging = AbortOnDropHandle::new(tokio::spawn(log_status(formation.clone())));
+    if begin != Begin::WithPeers {
+        // It serves no calls meanwhile, so that empty nodes cannot found a cluster with it.
+        formation.settle().await?;
+    }
     let settled = port.settle(&formation).await?;
     drop(logging);
     data.become_member(Membership {
@@ -176,10 +187,7 @@ impl Member {
             on_fault: Arc::new(move |_, fault| on_fault.raise(&format_args!("catalog: {fault}"))),
         })
         .await
-        .context(
-            "this node's copy of the catalog cannot be recovered; restore a backup, or empty the data directory and let \
-             the node join as a new one",
-        )?;
+        .context("this node's copy of the catalog cannot be recovered")?;
         self.formation.admit_by(&meta);
         let (is_removed, removed) = (meta.removed(), machine.removed.clone());
         let mark = data.removal_mark();

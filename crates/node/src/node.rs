@@ -35,6 +35,7 @@ use crate::leader_ops::LeaderOps;
 use crate::machine::Machine;
 use crate::membership::{self, CatalogDecisions, Connections, Endpoints, Member, MetaParts};
 use crate::readiness::Readiness;
+use crate::rejoin::{self, DamageHealth};
 use crate::replicas::Replicas;
 use crate::restore::first_start;
 use crate::seal::KnownSeal;
@@ -89,6 +90,8 @@ pub struct Node {
     pub second_cluster: SecondCluster,
     /// Whether compaction and retention keep up.
     pub storage_health: StorageHealth,
+    /// The damage that this node and others have found in their data directories.
+    pub damage_health: DamageHealth,
     /// Whether the cluster accepts changes.
     pub seal: KnownSeal,
     /// Finds members that have lost their data, or belong to another cluster now.
@@ -109,12 +112,29 @@ pub struct Node {
 
 impl Node {
     /// Makes this node a member of its cluster, opens or creates the log and the state in `data`, and starts the
-    /// replicas.
+    /// replicas. If the directory is damaged, a member of a cluster [rejoins](rejoin) as a new node.
     ///
     /// # Errors
     /// The cluster rejects this node, or the content of the directory cannot be recovered.
     #[inline(never)]
     pub fn start<'a>(
+        setup: NodeSetup<'a>,
+        data: &'a mut DataDir,
+        endpoints: Endpoints,
+    ) -> BoxFuture<'a, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let (config, machine) = (setup.config, setup.machine);
+            let calls = endpoints.peers.calls();
+            rejoin::replace_damaged_data(&setup, data, calls).await?;
+            data.check_volumes()?;
+            let started = Self::start_member(setup, &mut *data, endpoints).await;
+            started.map_err(|error| rejoin::after_failed_start(config, data, machine, error))
+        })
+    }
+
+    /// Starts the node with the data that the directory has.
+    #[inline(never)]
+    fn start_member<'a>(
         setup: NodeSetup<'a>,
         data: &'a mut DataDir,
         endpoints: Endpoints,
@@ -242,6 +262,7 @@ impl Node {
             messages: MessageMemory::new(machine.memory.messages),
             machine: (*machine).clone(),
             storage_health: StorageHealth::new(&files),
+            damage_health: DamageHealth::default(),
             files,
             leases_file: data.leases_file(),
             second_cluster: SecondCluster::default(),
@@ -254,8 +275,8 @@ impl Node {
             links,
         };
         node.background = Background::start(config, &node, data, member.calls.clone());
-        let sending = tokio::spawn(node.router.clone().send_again(pending));
-        node.background.add(AbortOnDropHandle::new(sending));
+        let repairing = rejoin::start_jobs(&node, data, &member.formation);
+        node.background.add(repairing);
         let recording = node.hubs.clone().record_retention(id, setup.sets_retention);
         node.background
             .add(AbortOnDropHandle::new(tokio::spawn(recording)));

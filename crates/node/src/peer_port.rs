@@ -7,8 +7,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_cluster::catalog::Join;
 use longhaul_cluster::formation::{
-    Admitted, CallFailure, Description, Formation, FormationTransport, GrpcFormationTransport,
-    Invitation, Settled,
+    Admitted, CallFailure, DamageReport, Description, Formation, FormationTransport,
+    GrpcFormationTransport, Invitation, Peer, Settled,
 };
 use longhaul_config::{Config, ListenAddress};
 use longhaul_peer::{
@@ -174,6 +174,14 @@ impl FormationTransport for NoPeerPort {
     }
 
     fn join(&self, _: &str, _: Join) -> BoxFuture<'static, Result<Admitted, CallFailure>> {
+        no_peers()
+    }
+
+    fn confirm_rebuild(
+        &self,
+        _: &str,
+        _: DamageReport,
+    ) -> BoxFuture<'static, Result<Vec<Peer>, CallFailure>> {
         no_peers()
     }
 }

@@ -38,6 +38,8 @@ pub enum NotReady {
     CatchingUp,
     /// Calls that change something wait for free disk space.
     DiskFull,
+    /// The node's data is damaged, and the other nodes have not confirmed yet that they can rebuild it.
+    Damaged,
     /// The node is stopping.
     Stopping,
     /// Another cluster has taken over.
@@ -59,6 +61,7 @@ impl fmt::Display for NotReady {
             Self::DiskFull => {
                 "the disk is full; the node continues automatically once there is free space"
             }
+            Self::Damaged => "the data directory is damaged",
             Self::Stopping => "the node is stopping",
             Self::Superseded => "another cluster has taken over from this one",
             Self::Standby => "this is a standby, which serves after `longhaul standby promote`",
@@ -70,6 +73,8 @@ impl fmt::Display for NotReady {
 #[derive(Debug, Clone)]
 pub struct Readiness {
     not_ready: Arc<Mutex<Option<NotReady>>>,
+    /// What is damaged, and what the node waits for, during [`NotReady::Damaged`].
+    damage: Arc<Mutex<String>>,
     grpc: HealthReporter,
 }
 
@@ -78,6 +83,7 @@ impl Default for Readiness {
     fn default() -> Self {
         Self {
             not_ready: Arc::new(Mutex::new(Some(NotReady::Starting))),
+            damage: Arc::default(),
             grpc: HealthReporter::new(),
         }
     }
@@ -88,6 +94,7 @@ impl Readiness {
     pub async fn new(grpc: HealthReporter) -> Self {
         let readiness = Self {
             not_ready: Arc::default(),
+            damage: Arc::default(),
             grpc,
         };
         readiness.set(Some(NotReady::Starting)).await;
@@ -104,6 +111,21 @@ impl Readiness {
     #[must_use]
     pub fn not_ready(&self) -> Option<NotReady> {
         *self.not_ready.lock()
+    }
+
+    /// Returns the same as text, with details if there are any.
+    #[must_use]
+    pub fn explanation(&self) -> Option<String> {
+        self.not_ready().map(|why| match why {
+            NotReady::Damaged => format!("{why}: {}", self.damage.lock()),
+            _ => why.to_string(),
+        })
+    }
+
+    /// Changes the readiness to [`NotReady::Damaged`], with these details.
+    pub(crate) async fn set_damaged(&self, details: String) {
+        *self.damage.lock() = details;
+        self.set(Some(NotReady::Damaged)).await;
     }
 
     /// Reports while the node starts whether it waits for free disk space, as told by `lacks_room`. Never returns.

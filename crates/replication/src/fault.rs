@@ -40,10 +40,17 @@ pub enum GroupFault {
 /// older copy. It lacks votes, too, and that in every group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this node's data directory is an older copy, which lacks entries that the node had acknowledged; empty the directory \
-     and start the node again, so that it joins as a new node"
+    "this node's data directory is an older copy, which lacks entries that the node had acknowledged"
 )]
 pub struct RolledBack;
+
+/// The stored state is older than a checkpoint after which the log was purged, so a part of its files was lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the stored state lacks entry {first_lost}, which the log no longer has")]
+pub struct StateLost {
+    /// The index of the first entry that is in neither of them.
+    pub first_lost: u64,
+}
 
 /// Called with the fault that stopped a replica, from any thread, at most once per replica.
 pub type OnFault = Arc<dyn Fn(GroupId, GroupFault) + Send + Sync>;

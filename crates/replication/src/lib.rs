@@ -39,7 +39,7 @@ mod types;
 
 pub use bootstrap::initial_state;
 pub use config::{BlockingThread, GroupConfig};
-pub use fault::{GroupFault, OnFault, RolledBack};
+pub use fault::{GroupFault, OnFault, RolledBack, StateLost};
 pub use group::{
     ChangeError, Group, GroupSetup, Membership, Progress, ProposeError, ReadError, StartError,
     Stopped, read_commands,

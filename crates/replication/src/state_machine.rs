@@ -15,7 +15,7 @@ use crate::{
     codec,
     config::BlockingThread,
     divergence::{self, DigestChain, Finished},
-    fault::{Faults, GroupFault},
+    fault::{Faults, GroupFault, StateLost},
     log_store::LogStore,
     machine::{Applied, Checkpoint, Machine, MachineFault, Snapshot, SnapshotContent},
     types::{Content, Entry, LogId, Position, SnapshotMeta, StoredMembership, TypeConfig},
@@ -91,17 +91,18 @@ impl StateMachine {
     /// Applies again the entries that were committed when the process ended, a few at a time. openraft would do that
     /// too, but with 64 entries in memory at once, however large they are.
     ///
-    /// Does nothing if an entry that is needed has been purged from the log. openraft detects that when it starts.
+    /// # Errors
+    /// [`StateLost`] if an entry that is needed has been purged from the log.
     pub(crate) async fn recover(&mut self) -> io::Result<()> {
         let mut log = self.log.clone();
         let purged = log.get_log_state().await?.last_purged_log_id;
         let next = self.applied.map_or(0, |id| id.index() + 1);
+        if purged.is_some_and(|purged| purged.index() >= next) {
+            return Err(io::Error::other(StateLost { first_lost: next }));
+        }
         let Some(committed) = log.read_committed().await? else {
             return Ok(());
         };
-        if purged.is_some_and(|purged| purged.index() >= next) {
-            return Ok(());
-        }
         let entries = log.stream(next, committed.index() + 1);
         self.apply(Box::pin(entries.map_ok(|entry| (entry, None))))
             .await

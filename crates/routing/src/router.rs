@@ -287,6 +287,17 @@ impl Router {
         Ok(())
     }
 
+    /// Returns the partitions for which no leader has confirmed within `timeout` that a majority of the replicas follows it.
+    pub async fn without_quorum(&self, timeout: Duration) -> Vec<PartitionId> {
+        let all = self.0.partitions.map().all().map(|id| async move {
+            // This is the cheapest read that every release makes after a round trip to a majority. Its result does not matter.
+            let client = self.partition(id);
+            let read = tokio::time::timeout(timeout, client.count(HubId(1))).await;
+            (!matches!(read, Ok(Ok(_)))).then_some(id)
+        });
+        join_all(all).await.into_iter().flatten().collect()
+    }
+
     /// Sets the seal of all partitions that this node knows.
     ///
     /// # Errors

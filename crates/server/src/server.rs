@@ -154,11 +154,13 @@ impl Server {
         let of_gateway = gateway.findings(machine.clock.clone());
         let second_cluster = node.second_cluster.clone();
         let storage = node.storage_health.clone();
+        let damage = node.damage_health.clone();
         let hubs = Arc::downgrade(&node.hubs);
         let findings = move || {
             let of_node = second_cluster.findings().into_iter().chain(ignored.clone());
             of_gateway()
                 .into_iter()
+                .chain(damage.findings())
                 .chain(of_node)
                 .chain(storage.findings())
                 .chain(hubs.upgrade().and_then(|it| it.retention_finding()))

@@ -224,6 +224,8 @@ const SECTIONS: &[(&str, &[Metric])] = &[
     ("Cluster", &[
         gauge("longhaul_cluster_nodes_down", &[],
             "Members that did not respond to this node's last poll, plus nodes in `cluster.peers` that never joined."),
+        gauge("longhaul_node_damaged", &["file"],
+            "1 from when this node finds damage that would prevent its start until its replicas are rebuilt, and then 0."),
         gauge("longhaul_nodes_safe_to_remove", &[],
             "Number of nodes that you can decommission, one at a time, and still have enough nodes for all replicas."),
         gauge("longhaul_clock_skew_seconds", &[],

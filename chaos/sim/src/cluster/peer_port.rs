@@ -6,8 +6,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use longhaul_cluster::catalog::Join;
 use longhaul_cluster::formation::{
-    Admitted, CallFailure, Description, Formation, FormationHandler, FormationTransport,
-    Invitation, Settled,
+    Admitted, CallFailure, DamageReport, Description, Formation, FormationHandler,
+    FormationTransport, Invitation, Peer, Settled,
 };
 use longhaul_config::ListenAddress;
 use longhaul_node::peer_port::PeerPort;
@@ -94,6 +94,16 @@ impl FormationTransport for SimPeerPort {
 
     fn join(&self, address: &str, join: Join) -> BoxFuture<'static, Result<Admitted, CallFailure>> {
         self.call(address, async |handler| Ok(handler.admit(join).await?))
+    }
+
+    fn confirm_rebuild(
+        &self,
+        address: &str,
+        report: DamageReport,
+    ) -> BoxFuture<'static, Result<Vec<Peer>, CallFailure>> {
+        self.call(address, async |handler| {
+            Ok(handler.confirm_rebuild(report).await?)
+        })
     }
 }
 

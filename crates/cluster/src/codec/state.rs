@@ -51,16 +51,16 @@ pub(crate) fn encode_file(state: &Bytes) -> Vec<u8> {
 /// Returns the encoded state in a file, after checking its format and checksum.
 pub(crate) fn decode_file(bytes: &[u8]) -> Result<Bytes, DecodeFault> {
     const WHAT: &str = "the file of the cluster's catalog";
-    let file: proto::StateFile = decode(WHAT, bytes)?;
-    if file.format != FORMAT {
+    let file: proto::StateFile = decode(WHAT, bytes).map_err(DecodeFault::of_damage)?;
+    if file.format > FORMAT {
         let reason = format!(
             "it has format {}, this release reads format {FORMAT}",
             file.format
         );
         return Err(DecodeFault::new(WHAT, reason));
     }
-    if xxh3_64(&file.state) != file.checksum {
-        return Err(DecodeFault::new(WHAT, "its checksum is wrong"));
+    if file.format != FORMAT || xxh3_64(&file.state) != file.checksum {
+        return Err(DecodeFault::new(WHAT, "its checksum is wrong").of_damage());
     }
     Ok(file.state)
 }

@@ -1,7 +1,7 @@
 //! Handles the calls of other nodes while the cluster is formed, and later when nodes want to join.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{OnceLock, Weak};
 
 use longhaul_peer::ClusterId;
 use longhaul_types::NodeId;
@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{
-    Admitted, ClusterMembership, Description, FormationError, Invitation, decide::id_of,
-    record::Record,
+    Admitted, ClusterMembership, DamageReport, Description, FormationError, Invitation, Peer,
+    RebuildCheck, decide::id_of, record::Record,
 };
 use crate::catalog::{Command, Join, Reply};
 use crate::durable_file::DurableFile;
@@ -48,6 +48,8 @@ pub struct FormationHandler {
     found: watch::Sender<BTreeMap<NodeId, Box<str>>>,
     /// Weak, because the meta group has the links, and these have this handler.
     meta: OnceLock<WeakMeta>,
+    /// Weak for the same reason.
+    rebuilds: OnceLock<Weak<dyn RebuildCheck>>,
 }
 
 impl FormationHandler {
@@ -67,6 +69,7 @@ impl FormationHandler {
             record: watch::Sender::new(record),
             deciding: Mutex::default(),
             meta: OnceLock::new(),
+            rebuilds: OnceLock::new(),
         }
     }
 
@@ -98,6 +101,10 @@ impl FormationHandler {
     pub(super) fn admit_by(&self, meta: &Meta) {
         // Only the first call counts. Later ones bring the same node's [`Meta`].
         drop(self.meta.set(meta.downgrade()));
+    }
+
+    pub(super) fn confirm_rebuilds_by(&self, check: Weak<dyn RebuildCheck>) {
+        self.rebuilds.get_or_init(|| check);
     }
 
     /// Returns whether the cluster exists, with or without some of its first nodes.
@@ -155,6 +162,23 @@ impl FormationHandler {
                 ClusterId(became.cluster_id)
             ))),
         }
+    }
+
+    /// Confirms that the cluster can rebuild the replicas of a damaged member. Returns the other members.
+    ///
+    /// # Errors
+    /// [`Denied`].
+    pub async fn confirm_rebuild(&self, report: DamageReport) -> Result<Vec<Peer>, Denied> {
+        let ours = self.describe().membership.map(|it| it.cluster_id);
+        if ours != Some(report.cluster_id) {
+            let cluster = ClusterId(report.cluster_id);
+            return Err(Denied::Rejected(format!(
+                "it is not a member of cluster {cluster}"
+            )));
+        }
+        let check = self.rebuilds.get().and_then(Weak::upgrade);
+        let check = check.ok_or_else(|| Denied::Later("it is starting or stopping".to_owned()))?;
+        check.confirm(report).await.map_err(Denied::Later)
     }
 
     /// Makes another node a member.

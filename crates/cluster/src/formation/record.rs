@@ -71,8 +71,9 @@ impl Record {
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeFault> {
         const WHAT: &str = "the formation record";
-        let mut message: proto::Record = codec::decode(WHAT, bytes)?;
-        if message.format != FORMAT {
+        let mut message: proto::Record =
+            codec::decode(WHAT, bytes).map_err(DecodeFault::of_damage)?;
+        if message.format > FORMAT {
             let reason = format!(
                 "it has format {}, this release reads format {FORMAT}",
                 message.format
@@ -81,7 +82,7 @@ impl Record {
         }
         let checksum = std::mem::take(&mut message.checksum);
         if xxh3_64(&message.encode_to_vec()) != checksum {
-            return Err(DecodeFault::new(WHAT, "its checksum is wrong"));
+            return Err(DecodeFault::new(WHAT, "its checksum is wrong").of_damage());
         }
         Ok(Self {
             membership: membership(&codec::needed(WHAT, message.membership)?)?,
@@ -151,5 +152,15 @@ mod tests {
             damaged[at] ^= 4;
             assert!(Record::decode(&damaged).is_err(), "byte {at}");
         }
+        for len in 0..bytes.len() {
+            let fault = Record::decode(&bytes[..len]).expect_err("truncated");
+            assert!(fault.is_damage(), "{len} bytes: {fault}");
+        }
+        let newer = proto::Record {
+            format: FORMAT + 1,
+            ..proto::Record::default()
+        };
+        let fault = Record::decode(&newer.encode_to_vec()).expect_err("too new");
+        assert!(!fault.is_damage(), "{fault}");
     }
 }

@@ -10,7 +10,7 @@ use longhaul_types::NodeId;
 use tonic::{Request, Response, Status, service::Routes};
 
 use super::{
-    Denied, Invitation,
+    DamageReport, Denied, Invitation,
     handler::FormationHandler,
     record::{first, first_message, membership_message, whereabouts_message},
 };
@@ -61,6 +61,28 @@ impl Formation for Service {
             membership: Some(membership_message(admitted.membership)),
             cluster: admitted.first.as_ref().map(first_message),
             nodes: whereabouts_message(&admitted.nodes),
+        }))
+    }
+
+    async fn confirm_rebuild(
+        &self,
+        request: Request<proto::DamageReport>,
+    ) -> Result<Response<proto::RebuildConfirmed>, Status> {
+        let message = request.into_inner();
+        let cluster_id = codec::array("the id of a cluster", &message.cluster_id);
+        let report = DamageReport {
+            cluster_id: cluster_id.map_err(malformed)?,
+            name: message.name.into(),
+            file: message.file,
+            rejoins_if_removed: message.rejoins_if_removed,
+        };
+        let members = self.0.confirm_rebuild(report).await.map_err(status)?;
+        let members = members.into_iter().map(|peer| proto::NamedAddress {
+            name: peer.name.into(),
+            peers_address: peer.address.into(),
+        });
+        Ok(Response::new(proto::RebuildConfirmed {
+            members: members.collect(),
         }))
     }
 }

@@ -6,7 +6,7 @@ use longhaul_proto::cluster::v1::{self as proto, formation_client::FormationClie
 use tonic::{Code, Status, transport::Channel};
 
 use super::{
-    Admitted, Call, Denied, Description, Invitation,
+    Admitted, Call, DamageReport, Denied, Description, Invitation, Peer,
     record::{addresses_seen, first, first_message, membership},
 };
 use crate::catalog::Join;
@@ -33,6 +33,9 @@ pub trait FormationTransport: Send + Sync + 'static {
 
     /// Asks to be admitted to a node's cluster.
     fn join(&self, address: &str, join: Join) -> Call<Admitted>;
+
+    /// Asks a node to confirm that its cluster can rebuild the replicas of the caller. Returns the other members.
+    fn confirm_rebuild(&self, address: &str, report: DamageReport) -> Call<Vec<Peer>>;
 }
 
 /// Makes the calls over gRPC, to the port that nodes have for each other.
@@ -79,6 +82,26 @@ impl FormationTransport for GrpcFormationTransport {
         }
         .boxed()
     }
+
+    fn confirm_rebuild(&self, address: &str, report: DamageReport) -> Call<Vec<Peer>> {
+        let client = self.clone().client(address.into());
+        async move {
+            let message = proto::DamageReport {
+                cluster_id: report.cluster_id.to_vec().into(),
+                name: report.name.into(),
+                file: report.file,
+                rejoins_if_removed: report.rejoins_if_removed,
+            };
+            let confirmed = client.await?.confirm_rebuild(message).await;
+            let members = confirmed.map_err(failure)?.into_inner().members;
+            let members = members.into_iter().map(|member| Peer {
+                name: member.name.into(),
+                address: member.peers_address.into(),
+            });
+            Ok(members.collect())
+        }
+        .boxed()
+    }
 }
 
 impl From<DecodeFault> for CallFailure {
@@ -100,6 +123,7 @@ fn failure(status: Status) -> CallFailure {
     let reason = status.message().to_owned();
     match status.code() {
         Code::FailedPrecondition => CallFailure::Rejected(reason),
+        Code::Unimplemented => CallFailure::Unreachable("it runs an older release".to_owned()),
         code if reason.is_empty() => CallFailure::Unreachable(code.description().to_owned()),
         _ => CallFailure::Unreachable(reason),
     }

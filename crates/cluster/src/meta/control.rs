@@ -18,7 +18,7 @@ use crate::codec::{self, DecodeFault};
 use crate::controller::Contact;
 
 /// How long a node must be silent before a new node with the same name replaces it.
-pub(super) const SILENCE: Duration = Duration::from_secs(10);
+pub const SILENCE: Duration = Duration::from_secs(10);
 
 /// Timeout for the leader of a partition to change its group.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -151,7 +151,7 @@ pub(crate) fn finish_moving(dir: &Path, kept: &str) -> Result<(), OpenError> {
 /// Returns whether the directory has the data of a node. What an interrupted restore has left does not count.
 pub(crate) fn has_data(dir: &Path) -> bool {
     let has = |name: &str| dir.join(name).exists();
-    has(IDENTITY) || (!has(DRAFT) && DATA.into_iter().any(has))
+    has(IDENTITY) || has(super::damaged::MOVING) || (!has(DRAFT) && DATA.into_iter().any(has))
 }
 
 /// Removes the mark durably.

@@ -90,7 +90,7 @@ impl Known {
                         had = ?known.last.map(Position::of),
                         missing = ?Position::of(*at),
                         "a follower lacks entries that it had acknowledged, so its data directory is an older copy; telling \
-                         it to stop; empty the directory and start the node again, so that it joins as a new node"
+                         it to stop, and to rejoin as a new node"
                     );
                 }
                 return Err(unreachable(format!(

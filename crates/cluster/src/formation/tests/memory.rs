@@ -16,9 +16,9 @@ use super::{join, spec};
 use crate::catalog::{Command, Join, Reply};
 use crate::durable_file::{DurableFile, Sync};
 use crate::formation::{
-    Admitted, Begin, Call, CallFailure, ClusterMembership, Denied, Description, Formation,
-    FormationError, FormationHandler, FormationSetup, FormationStatus, FormationTransport,
-    Invitation, Peer, Settled,
+    Admitted, Begin, Call, CallFailure, ClusterMembership, DamageReport, Denied, Description,
+    Formation, FormationError, FormationHandler, FormationSetup, FormationStatus,
+    FormationTransport, Invitation, Peer, Settled,
 };
 use crate::testing::{Disk, Nodes, eventually};
 
@@ -93,6 +93,12 @@ impl FormationTransport for Net {
             async move { handler.admit(join).await }.boxed()
         })
     }
+
+    fn confirm_rebuild(&self, address: &str, report: DamageReport) -> Call<Vec<Peer>> {
+        self.call(address, |handler| {
+            async move { handler.confirm_rebuild(report).await }.boxed()
+        })
+    }
 }
 
 /// A node's directory, and its process if it runs.
@@ -102,6 +108,7 @@ struct Node {
     directory: TempDir,
     /// Id of the data directory, and of the cluster that this node would found.
     id: u8,
+    begin: Begin,
     running: Option<(Formation, JoinSet<()>)>,
     settled: Arc<Mutex<Option<Result<Settled, FormationError>>>>,
 }
@@ -113,6 +120,7 @@ impl Node {
             peers: NAMES.to_vec(),
             directory: tempfile::tempdir().expect("a directory"),
             id,
+            begin: Begin::WithPeers,
             running: None,
             settled: Arc::default(),
         }
@@ -129,7 +137,7 @@ impl Node {
                 })
                 .collect(),
             known,
-            begin: Begin::WithPeers,
+            begin: self.begin,
             spec: spec(self.id),
             record: DurableFile::real(self.directory.path().join("formation.bin"), Sync::Never),
             transport: Arc::new(net.clone()),
@@ -504,4 +512,34 @@ async fn a_node_of_another_cluster_at_a_listed_address_is_not_joined() {
         said.contains("c is expected at c:8083, but there is production"),
         "{said}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_rejoins_neither_founds_a_cluster_nor_joins_another() {
+    let net = Net::default();
+    let mut nodes = three();
+    nodes[0].begin = Begin::Rejoin([9; 16]);
+    for node in &mut nodes {
+        node.start(&net);
+    }
+    rounds().await;
+    assert!(nodes.iter().all(|node| node.settled().is_none()));
+
+    nodes[0].crash(&net);
+    nodes[0].peers.clear();
+    nodes[0].start(&net);
+    rounds().await;
+    assert_eq!(nodes[0].settled(), None, "without peers");
+
+    nodes[1].crash(&net);
+    nodes[1].begin = Begin::Alone;
+    nodes[1].start(&net);
+    nodes[0].crash(&net);
+    nodes[0].peers = NAMES.to_vec();
+    nodes[0].start(&net);
+    rounds().await;
+    assert!(nodes[1].settled().is_some());
+    let (formation, _) = nodes[0].running.as_ref().expect("it runs");
+    let status = formation.status().borrow().to_string();
+    assert!(status.contains("no member of its cluster"), "{status}");
 }

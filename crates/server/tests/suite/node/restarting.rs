@@ -61,6 +61,9 @@ async fn missing_files_are_detected() {
         };
         removed.expect("there");
         check_rejected(&dir, &parts).await;
+        if lost != "identity.json" {
+            check_rejected(&dir, &["damaged", "`longhaul restore`"]).await;
+        }
     }
 }
 

@@ -1,0 +1,213 @@
+//! Checks on a running member whether the cluster can do without the data of a damaged one.
+//!
+//! Nothing is concluded from remembered state. The meta group and each partition serve a read that needs a round trip to a
+//! majority, while the damaged member is silent. So each of them has a leader with all acknowledged entries, and a quorum that can
+//! add a replica.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use longhaul_cluster::catalog::Catalog;
+use longhaul_cluster::controller::Contact;
+use longhaul_cluster::formation::{DamageReport, Peer, RebuildCheck};
+use longhaul_cluster::meta::{Meta, MetaStatus, SILENCE, Unavailable};
+use longhaul_routing::Router;
+use longhaul_types::NodeId;
+
+use super::DamageHealth;
+
+/// The time that a partition has to serve a read.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Checks the quorums of the cluster.
+pub(super) struct Quorums {
+    pub(super) meta: Meta,
+    pub(super) router: Router,
+    pub(super) health: DamageHealth,
+}
+
+impl Quorums {
+    /// Checks that every partition has a leader and a quorum now.
+    pub(super) async fn check_partitions(&self) -> Result<(), String> {
+        let lacking = self.router.without_quorum(READ_TIMEOUT).await;
+        let lacking = Vec::from_iter(lacking.iter().map(ToString::to_string));
+        match &lacking[..] {
+            [] => Ok(()),
+            [one] => Err(format!("partition {one} has no quorum")),
+            all => Err(format!("partitions {} have no quorum", all.join(", "))),
+        }
+    }
+
+    async fn check(&self, report: &DamageReport) -> Result<Arc<Catalog>, String> {
+        let no_quorum = |_: Unavailable| "the meta group has no quorum".to_owned();
+        let catalog = self.meta.read().await.map_err(no_quorum)?;
+        let status = self.meta.leader_status().await.map_err(no_quorum)?;
+        check_member(&catalog, &status, report)?;
+        self.check_partitions().await?;
+        Ok(catalog)
+    }
+
+    /// Returns the member with a name, according to this node's copy of the catalog.
+    pub(super) fn named(&self, name: &str) -> Option<NodeId> {
+        let catalog = self.meta.catalog().borrow().clone()?;
+        catalog.members.named(name)
+    }
+}
+
+impl RebuildCheck for Quorums {
+    fn confirm(&self, report: DamageReport) -> BoxFuture<'_, Result<Vec<Peer>, String>> {
+        async move {
+            let checked = self.check(&report).await;
+            if let Some(node) = self.named(&report.name) {
+                let obstacle = checked.as_ref().err().cloned();
+                self.health.note_report(node, &report, obstacle);
+            }
+            let catalog = checked?;
+            let members = catalog.members.present().map(|(_, it)| Peer {
+                name: it.described.name.clone(),
+                address: it.described.addresses.peers.clone(),
+            });
+            Ok(members.filter(|it| it.name != report.name).collect())
+        }
+        .boxed()
+    }
+}
+
+/// Checks that the cluster still wants the damaged node, and that no process of that name can be part of a quorum.
+fn check_member(
+    catalog: &Catalog,
+    status: &MetaStatus,
+    report: &DamageReport,
+) -> Result<(), String> {
+    let (members, name) = (&catalog.members, &report.name);
+    let node = members.named(name);
+    let is_wanted = node
+        .and_then(|it| members.get(it))
+        .is_some_and(|it| it.state.may_hold());
+    if !is_wanted && !report.rejoins_if_removed {
+        return Err(format!(
+            "{name} has another name in the cluster, or was removed from it; to join anyway, set node.rejoin = true"
+        ));
+    }
+    match node.map(|it| status.contacts.get(&it)) {
+        None => Ok(()),
+        Some(Some(Contact::Down(since))) if *since >= SILENCE => Ok(()),
+        Some(_) => Err(format!(
+            "{name} has not been silent for {} seconds yet",
+            SILENCE.as_secs()
+        )),
+    }
+}
+
+/// Returns whether all groups of a node would keep a majority of running voters without it.
+pub(super) fn can_spare(catalog: &Catalog, status: &MetaStatus, node: NodeId) -> bool {
+    let stays = |voter: &&NodeId| {
+        **voter != node && matches!(status.contacts.get(*voter), Some(Contact::Up(_)))
+    };
+    let of_meta = Vec::from_iter(status.voters.iter().copied());
+    let groups = catalog.plans.iter().map(|plan| &plan.voters);
+    let mut ours = groups.chain([&of_meta]).filter(|it| it.contains(&node));
+    ours.all(|voters| voters.iter().filter(stays).count() * 2 > voters.len())
+}
+
+/// Returns whether a node has replaced all earlier ones of its name, and votes in all partitions that are meant for it.
+pub(super) fn is_rebuilt(catalog: &Catalog, node: NodeId) -> bool {
+    let Some(member) = catalog.members.get(node) else {
+        return false;
+    };
+    let members = catalog.members.present();
+    let namesakes = members.filter(|(_, it)| it.described.name == member.described.name);
+    let mut meant = catalog.plans.iter().filter(|it| it.wanted.contains(&node));
+    namesakes.count() == 1 && meant.all(|plan| plan.voters.contains(&node))
+}
+
+#[cfg(test)]
+mod tests {
+    use longhaul_cluster::catalog::{Addresses, ClusterSpec, Command, Join};
+    use longhaul_types::PartitionCount;
+
+    use super::*;
+
+    const UP: Contact = Contact::Up(SILENCE);
+    const SILENT: Contact = Contact::Down(SILENCE);
+
+    fn join(name: &str, directory: u8) -> Join {
+        Join {
+            directory: [directory; 16],
+            name: name.into(),
+            addresses: Addresses {
+                peers: format!("{name}:8081").into(),
+                clients: format!("{name}:8080").into(),
+            },
+            zone: None,
+        }
+    }
+
+    /// Returns a cluster of n1, n2 and n3, whose partition is on the first `replicas` of them.
+    fn catalog(replicas: u8) -> Catalog {
+        let spec = ClusterSpec {
+            cluster_id: [1; 16],
+            partitions: PartitionCount::new(1).expect("a power of two"),
+            replicas,
+            token_key: [1; 32],
+        };
+        let mut catalog = Catalog::found(spec, vec![join("n1", 1), join("n2", 2), join("n3", 3)]);
+        let voters = Vec::from_iter((1..=u64::from(replicas)).map(NodeId));
+        (catalog.plans[0].voters, catalog.plans[0].wanted) = (voters.clone(), voters);
+        catalog
+    }
+
+    fn status(contacts: [Contact; 3]) -> MetaStatus {
+        MetaStatus {
+            voters: (1..=3).map(NodeId).collect(),
+            contacts: (1..=3).map(NodeId).zip(contacts).collect(),
+            ..MetaStatus::default()
+        }
+    }
+
+    #[test]
+    fn only_a_silent_member_that_is_still_wanted_may_rejoin() {
+        for (name, contact, rejoins_if_removed, expected) in [
+            ("n1", SILENT, false, true),
+            ("n1", Contact::Down(SILENCE / 2), false, false),
+            ("n1", UP, true, false),
+            ("n4", SILENT, false, false),
+            ("n4", SILENT, true, true),
+        ] {
+            let report = DamageReport {
+                cluster_id: [1; 16],
+                name: name.into(),
+                file: "wal".to_owned(),
+                rejoins_if_removed,
+            };
+            let checked = check_member(&catalog(3), &status([contact, UP, UP]), &report);
+            assert_eq!(checked.is_ok(), expected, "{report:?}, {contact:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_still_works_leaves_only_if_its_groups_keep_a_majority() {
+        assert!(can_spare(&catalog(3), &status([UP; 3]), NodeId(1)));
+        assert!(!can_spare(
+            &catalog(3),
+            &status([UP, UP, SILENT]),
+            NodeId(1)
+        ));
+        assert!(!can_spare(&catalog(1), &status([UP; 3]), NodeId(1)));
+        assert!(can_spare(&catalog(1), &status([UP; 3]), NodeId(2)));
+    }
+
+    #[test]
+    fn a_node_is_not_rebuilt_while_it_lacks_a_replica_or_its_predecessor_is_a_member() {
+        let mut catalog = catalog(2);
+        assert!(is_rebuilt(&catalog, NodeId(3)));
+        catalog.plans[0].wanted.push(NodeId(3));
+        assert!(!is_rebuilt(&catalog, NodeId(3)));
+        let (join, node) = (join("n1", 4), NodeId(1));
+        catalog.apply(Command::Replace { join, node });
+        assert!(catalog.members.get(NodeId(4)).is_some());
+        assert!(!is_rebuilt(&catalog, NodeId(4)));
+    }
+}
