@@ -66,7 +66,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [simulation, cluster, long-faults, properties, limiter, chaos, crash, fuzz]
+        part: [simulation, cluster, long-faults, properties, limiter, chaos, disks, crash, fuzz]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     permissions:

@@ -88,6 +88,11 @@ impl FaultContext {
         self.rng.index(self.lab.nodes.len())
     }
 
+    /// Returns the choice whose turn it is in this round.
+    pub fn in_turn<T: Copy>(&self, choices: &[T]) -> T {
+        choices[(self.round - 1) % choices.len()]
+    }
+
     /// Returns every node but one.
     pub fn others(&self, than: NodeIndex) -> Vec<NodeIndex> {
         (0..self.count()).filter(|node| *node != than).collect()

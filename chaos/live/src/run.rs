@@ -102,7 +102,9 @@ async fn faults(
     outcomes: &mut Vec<Outcome>,
 ) -> Result<()> {
     let began = Instant::now();
-    let mut lab = formed(args).await?;
+    let first = agenda.faults.first().context("no fault was requested")?;
+    let mut lab = formed(args, first).await?;
+    let mut is_spoilt = false;
     let possible = |lab: &Lab, fault: &Fault| fault.impossible(lab, args.workers).is_none();
     for (nth, fault) in agenda.faults.iter().enumerate() {
         if let Some(why) = fault.impossible(&lab, args.workers) {
@@ -112,6 +114,10 @@ async fn faults(
                 ..of(fault)
             });
             continue;
+        }
+        if is_spoilt || lab.settings != fault.settings {
+            drop(lab);
+            lab = formed(args, fault).await?;
         }
         println!("{}: {}", fault.id, fault.what);
         let left = agenda.faults[nth..].iter();
@@ -133,23 +139,20 @@ async fn faults(
             println!("logs are in {}", logs.display());
         }
         // A damaged cluster, or one whose disks will soon be full, would cause violations during the next fault.
-        let is_spoilt = broken || fault.expects == Expects::Broken || lab.is_half_full()?;
-        if left > 1 && is_spoilt {
-            drop(lab);
-            lab = formed(args).await?;
-        }
+        is_spoilt = broken || fault.expects == Expects::Broken || lab.is_half_full()?;
     }
     Ok(())
 }
 
-/// Creates a lab, and waits until its nodes are ready.
-async fn formed(args: &RunArgs) -> Result<Lab> {
+/// Creates a lab for a fault, and waits until its nodes are ready.
+async fn formed(args: &RunArgs, fault: &Fault) -> Result<Lab> {
     let began = Instant::now();
     let mut lab = Lab::build(&Plan {
         binary: args.bin.canonicalize()?,
         nodes: args.nodes,
         partitions: args.partitions,
         plain: args.plain,
+        settings: fault.settings,
     })?;
     if let Err(failure) = lab.start_all().await {
         lab.keep_logs(&args.keep)?;

@@ -47,6 +47,8 @@ const SIMULATION_TESTS: Tests = Tests {
 
 /// Arguments of the chaos tool that kill a single node. Five rounds kill it six times.
 const KILLS: &str = "K2 --nodes 1 --sdk python --brief --plain";
+/// Arguments of the chaos tool that damage and fill disks. The load is light, so that snapshots and scrubs stay short.
+const DISK_FAULTS: &str = "D14 --brief --partitions 4 --drivers 2 --pulses 3";
 
 pub(super) fn pages(run: &Run, log: &mut Log) -> Result<Counts> {
     log.check(dashboard::command(&run.root))
@@ -184,6 +186,10 @@ pub(super) fn crash(run: &Run, log: &mut Log) -> Result<Counts> {
 
 pub(super) fn soak_crash(run: &Run, log: &mut Log) -> Result<Counts> {
     faults(run, log, &format!("{KILLS} --rounds 417"))
+}
+
+pub(super) fn disk_faults(run: &Run, log: &mut Log, rounds: u32) -> Result<Counts> {
+    faults(run, log, &format!("{DISK_FAULTS} --rounds {rounds}"))
 }
 
 pub(super) fn faults(run: &Run, log: &mut Log, args: &str) -> Result<Counts> {

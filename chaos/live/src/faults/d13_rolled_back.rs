@@ -1,4 +1,4 @@
-//! D13: a node comes back with an older copy of its data, which it must not serve.
+//! D13: a node comes back with an older copy of its data, which it must not serve. It has to rejoin as a new node.
 
 use anyhow::Result;
 
@@ -10,13 +10,12 @@ pub(super) const FAULT: Fault = Fault::of_nodes("D13", "rolled-back node", |cont
 })
 .needing(SEVERAL);
 
-/// How long the node is watched. It must not become ready in this time.
-const WATCHED_FOR: std::time::Duration = std::time::Duration::from_secs(10);
 /// Number of events that must have been acknowledged since the copy was made.
 const ACKNOWLEDGED_SINCE: usize = 50;
 
 async fn round(context: &mut FaultContext) -> Result<Round> {
     let victim = context.any();
+    let id = context.node(victim).id()?;
     let data = context.node(victim).data();
     let copy = data.with_extension("copy");
     let began = context.now();
@@ -33,15 +32,12 @@ async fn round(context: &mut FaultContext) -> Result<Round> {
     }
     context.empty(victim)?;
     std::fs::rename(&copy, &data)?;
-    context.node(victim).start()?;
-    let served = context.node(victim).ready(WATCHED_FOR).await;
+    context.restart(victim).await?;
     anyhow::ensure!(
-        served.is_err(),
+        context.node(victim).id()? != id,
         "n{victim} serves from an old copy of its data"
     );
-    context.node(victim).end();
-    context.empty(victim)?;
-    context.restart(victim).await?;
+    context.lab.healthy().await?;
     context.lab.settled().await?;
-    Ok(context.over(began, vec![victim], "refused, then emptied"))
+    Ok(context.over(began, vec![victim], "rejoined"))
 }

@@ -1,13 +1,17 @@
 //! The faults, one in each file, and their table.
 
 mod control;
+mod d10_lost_file;
 mod d12_wiped;
 mod d13_rolled_back;
+mod d14_disk_faults;
 mod d1_power;
 mod d4_sync_error;
 mod d6_disk_full;
 mod d7_slow_disk;
 mod d9_bit_flip;
+mod damage;
+mod damaged_file;
 mod k1_leader_killed;
 mod k2_several_killed;
 mod k4_crash_loop;
@@ -19,6 +23,7 @@ mod n3_partial;
 mod r1_lagging;
 mod r2_killed_while_catching_up;
 mod r3_replaced;
+mod r4_forced_snapshot;
 mod tracing_syscalls;
 mod w1_worker_killed;
 mod w2_zombie_worker;
@@ -43,6 +48,8 @@ pub struct Fault {
     pub what: &'static str,
     /// Requirements on the lab and the machine.
     pub needs: Needs,
+    /// Further sections of the nodes' configuration. Only faults with the same ones share a cluster.
+    pub settings: &'static str,
     /// Codes with which calls may be rejected while it lasts.
     pub tolerates: &'static [Code],
     /// Whether SDKs must hide it from their callers, if there are other nodes to connect to.
@@ -120,8 +127,19 @@ const TRACED: Needs = Needs {
     ..NOTHING
 };
 
+/// Settings with which a short run has several log segments, purges entries that a node has missed, and reads its rows
+/// from the files.
+const SMALL_STORAGE: &str = r#"
+[wal]
+segment_size = "8MiB"
+hold_max = "1MiB"
+
+[storage]
+block_cache = "64KiB"
+"#;
+
 /// Every fault.
-pub const FAULTS: [Fault; 22] = [
+pub const FAULTS: [Fault; 25] = [
     k1_leader_killed::FAULT,
     k2_several_killed::FAULT,
     k4_crash_loop::FAULT,
@@ -135,11 +153,14 @@ pub const FAULTS: [Fault; 22] = [
     d6_disk_full::FAULT,
     d7_slow_disk::FAULT,
     d9_bit_flip::FAULT,
+    d10_lost_file::FAULT,
     d12_wiped::FAULT,
     d13_rolled_back::FAULT,
+    d14_disk_faults::FAULT,
     r1_lagging::FAULT,
     r2_killed_while_catching_up::FAULT,
     r3_replaced::FAULT,
+    r4_forced_snapshot::FAULT,
     w1_worker_killed::FAULT,
     w2_zombie_worker::FAULT,
     w3_repeated_completions::FAULT,
@@ -157,6 +178,7 @@ impl Fault {
             id,
             what,
             needs: NOTHING,
+            settings: "",
             tolerates: &[],
             hidden: false,
             keeps_leases: false,
@@ -169,6 +191,11 @@ impl Fault {
 
     const fn needing(mut self, needs: Needs) -> Self {
         self.needs = needs;
+        self
+    }
+
+    const fn configured(mut self, settings: &'static str) -> Self {
+        self.settings = settings;
         self
     }
 

@@ -7,14 +7,19 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use rustix::fs::{FallocateFlags, fallocate};
 
 use super::{network::NodeIndex, run_id::RunId};
 use crate::command::{run, undo};
 
 /// Large enough for the log, its reserve and the state of a run, and small enough to be filled quickly.
 const IMAGE_BYTES: u64 = 768 << 20;
+/// Several times the files of a node, and few enough to be used up quickly.
+const INODES: &str = "8192";
 const MEMORY: &str = "/dev/shm";
 const BALLAST: &str = "ballast";
+/// A directory of empty files.
+const INODE_BALLAST: &str = "inode-ballast";
 const BALLAST_PIECE_BYTES: usize = 1 << 20;
 
 /// Shuts a file system down by `ioctl`, as `xfs_io -c shutdown` does. Data that was not written yet is lost.
@@ -25,6 +30,15 @@ const LOSE_POWER: &str = "import fcntl, os, struct, sys\n\
 pub(super) fn images(id: RunId, node: NodeIndex, directory: &Path) -> [PathBuf; 2] {
     let name = format!("longhaul-chaos-{id}-n{node}.img");
     [Path::new(MEMORY), directory].map(|parent| parent.join(&name))
+}
+
+/// What a full disk has run out of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resource {
+    /// No file can grow.
+    Bytes,
+    /// No file can be created.
+    Inodes,
 }
 
 /// Storage for one node's data.
@@ -46,7 +60,7 @@ impl Disk {
             path,
             image: Some(image.clone()),
         };
-        run("mkfs.ext4", &["-q", "-F", shown(&image)?])?;
+        run("mkfs.ext4", &["-q", "-F", "-N", INODES, shown(&image)?])?;
         disk.mount()?;
         Ok(disk)
     }
@@ -97,20 +111,31 @@ impl Disk {
         self.mount()
     }
 
-    /// Writes until the disk is full.
+    /// Uses up what is left of a resource.
     ///
     /// # Errors
     /// If writing fails for another reason.
-    pub fn fill(&self) -> Result<()> {
+    pub fn fill(&self, resource: Resource) -> Result<()> {
         ensure!(
             self.is_own(),
             "filling the machine's own disk would hurt others"
         );
+        match resource {
+            Resource::Bytes => self.fill_bytes(),
+            Resource::Inodes => self.fill_inodes(),
+        }
+    }
+
+    fn fill_bytes(&self) -> Result<()> {
         let ballast = self.path.join(BALLAST);
         let mut ballast = fs::OpenOptions::new()
             .append(true)
             .create(true)
             .open(ballast)?;
+        // Reserving blocks is much quicker than writing them. It may stop early, and the writes take the rest.
+        let size = rustix::fs::statvfs(&self.path)?;
+        let (end, free) = (ballast.metadata()?.len(), size.f_bfree * size.f_frsize);
+        let _ = fallocate(&ballast, FallocateFlags::empty(), end, free);
         let piece = vec![b'b'; BALLAST_PIECE_BYTES];
         let mut length = piece.len();
         while length > 0 {
@@ -126,12 +151,29 @@ impl Disk {
         Ok(())
     }
 
+    fn fill_inodes(&self) -> Result<()> {
+        let ballast = self.path.join(INODE_BALLAST);
+        fs::create_dir_all(&ballast)?;
+        let mut next = fs::read_dir(&ballast)?.count();
+        loop {
+            match fs::File::create(ballast.join(next.to_string())) {
+                Ok(_) => next += 1,
+                Err(full) if full.kind() == ErrorKind::StorageFull => return Ok(()),
+                Err(fault) => return Err(fault).context("using up the inodes"),
+            }
+        }
+    }
+
     /// Undoes [`Disk::fill`].
     ///
     /// # Errors
     /// If the ballast cannot be removed.
-    pub fn free(&self) -> Result<()> {
-        fs::remove_file(self.path.join(BALLAST)).context("the ballast")
+    pub fn free(&self, resource: Resource) -> Result<()> {
+        let removed = match resource {
+            Resource::Bytes => fs::remove_file(self.path.join(BALLAST)),
+            Resource::Inodes => fs::remove_dir_all(self.path.join(INODE_BALLAST)),
+        };
+        removed.context("the ballast")
     }
 
     fn mount(&self) -> Result<()> {

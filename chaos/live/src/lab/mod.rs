@@ -20,7 +20,7 @@ use anyhow::{Context, Result, ensure};
 use disk::Disk;
 use members::Cluster;
 use network::{Network, NodeIndex};
-use node::{Membership, Node};
+use node::{Finding, Membership, Node};
 use run_id::RunId;
 
 /// How long nodes may take to form a cluster, or to become ready again.
@@ -41,6 +41,8 @@ pub struct Plan {
     pub partitions: u32,
     /// Whether to use only loopback addresses and directories, even where more is possible.
     pub plain: bool,
+    /// Further sections of each node's configuration.
+    pub settings: &'static str,
 }
 
 /// Nodes with a network between them.
@@ -50,6 +52,8 @@ pub struct Lab {
     pub nodes: Vec<Node>,
     /// The network between them.
     pub network: Network,
+    /// Further sections of each node's configuration.
+    pub settings: &'static str,
     id: RunId,
     directory: Directory,
 }
@@ -80,6 +84,7 @@ impl Lab {
         let network = network(id, plan);
         let membership = Membership {
             partitions: plan.partitions,
+            settings: plan.settings,
             peers: if plan.nodes == 1 {
                 vec![]
             } else {
@@ -104,6 +109,7 @@ impl Lab {
         Ok(Self {
             nodes,
             network,
+            settings: plan.settings,
             id,
             directory,
         })
@@ -165,6 +171,26 @@ impl Lab {
             ensure!(
                 Instant::now() < deadline,
                 "after {SETTLED_WITHIN:?}: {unsettled}"
+            );
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Waits until all nodes are ready, and health reports nothing that makes the cluster tolerate fewer faults.
+    ///
+    /// # Errors
+    /// If that takes too long, or a node ends.
+    pub async fn healthy(&mut self) -> Result<()> {
+        let deadline = Instant::now() + SETTLED_WITHIN;
+        loop {
+            self.all_ready().await?;
+            let findings = match self.nodes[0].findings() {
+                Ok(all) if !all.iter().any(Finding::is_weakness) => return Ok(()),
+                findings => findings,
+            };
+            ensure!(
+                Instant::now() < deadline,
+                "after {SETTLED_WITHIN:?}, health reports {findings:?}"
             );
             tokio::time::sleep(LOOK_EVERY).await;
         }

@@ -4,13 +4,16 @@ use std::{
     collections::BTreeSet,
     fmt::Write,
     fs,
+    io::{Read, Seek, SeekFrom},
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
+    process::Command,
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail, ensure};
 use longhaul_process::{Child, log_tail};
+use serde::Deserialize;
 
 use super::{disk::Disk, http, network::NodeIndex};
 use crate::command::{self, run};
@@ -33,6 +36,26 @@ pub struct Membership {
     pub partitions: u32,
     /// Names and addresses of the first nodes, if there are several.
     pub peers: Vec<(String, Ipv4Addr)>,
+    /// Further sections of the configuration.
+    pub settings: &'static str,
+}
+
+/// A finding of `longhaul cluster health`.
+#[derive(Debug, Deserialize)]
+pub struct Finding {
+    /// Its identifier, such as `disk-full`.
+    pub kind: String,
+    /// Its description.
+    pub what: String,
+    severity: String,
+    affects_availability: bool,
+}
+
+impl Finding {
+    /// Returns whether the cluster tolerates fewer faults than it should.
+    pub fn is_weakness(&self) -> bool {
+        self.affects_availability && self.severity != "note"
+    }
 }
 
 /// A node, and its process if it is running.
@@ -73,7 +96,8 @@ impl Node {
             process: None,
             disk,
         };
-        fs::write(&node.config, node.configuration(membership))?;
+        let text = node.configuration(membership) + membership.settings;
+        fs::write(&node.config, text)?;
         Ok(node)
     }
 
@@ -203,8 +227,36 @@ impl Node {
 
     /// Returns the partitions that it reports to lead; none if it does not respond.
     pub async fn led(&self) -> BTreeSet<u32> {
+        led_partitions(&self.metrics().await)
+    }
+
+    /// Returns the sum of all series of a metric; 0 if it does not respond.
+    pub async fn metric(&self, name: &str) -> f64 {
+        sum_of(&self.metrics().await, name)
+    }
+
+    async fn metrics(&self) -> String {
         let response = http::get(self.address, "/metrics", RESPONSE_TIMEOUT).await;
-        response.map_or_else(|_| BTreeSet::new(), |(_, page)| led_partitions(&page))
+        response.map(|(_, page)| page).unwrap_or_default()
+    }
+
+    /// Runs a command of the CLI against it, and returns the output.
+    ///
+    /// # Errors
+    /// If the command fails.
+    pub fn cli(&self, words: &[&str]) -> Result<String> {
+        let binary = self
+            .binary
+            .to_str()
+            .context("the path is not valid UTF-8")?;
+        let endpoint = self.endpoint_option();
+        let mut words = words.to_vec();
+        words.push(&endpoint);
+        run(binary, &words)
+    }
+
+    fn endpoint_option(&self) -> String {
+        format!("--endpoint=http://{}", self.grpc())
     }
 
     /// Returns its report about the whole cluster, as JSON.
@@ -212,13 +264,47 @@ impl Node {
     /// # Errors
     /// If it does not respond.
     pub fn cluster_status(&self) -> Result<String> {
-        let binary = self
-            .binary
-            .to_str()
-            .context("the path is not valid UTF-8")?;
-        let endpoint = format!("http://{}", self.grpc());
-        let words = ["cluster", "status", "-o", "json", "--endpoint", &endpoint];
-        run(binary, &words)
+        self.cli(&["cluster", "status", "-o", "json"])
+    }
+
+    /// Returns its id in the cluster, which changes when it joins as a new node.
+    ///
+    /// # Errors
+    /// If it does not respond.
+    pub fn id(&self) -> Result<u64> {
+        let status: serde_json::Value = serde_json::from_str(&self.cluster_status()?)?;
+        let id = status["answered_by"].as_u64();
+        id.context("the status does not say which node has answered")
+    }
+
+    /// Returns its findings about the health of the whole cluster.
+    ///
+    /// # Errors
+    /// If it does not respond.
+    pub fn findings(&self) -> Result<Vec<Finding>> {
+        #[derive(Deserialize)]
+        struct Health {
+            findings: Vec<Finding>,
+        }
+        // The exit status is not 0 if there are problems.
+        let output = Command::new(&self.binary)
+            .args(["cluster", "health", "-o", "json"])
+            .arg(self.endpoint_option())
+            .output()?;
+        let health: Health = serde_json::from_slice(&output.stdout)
+            .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())?;
+        Ok(health.findings)
+    }
+
+    /// Returns what it has logged after the first `offset` bytes.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub fn log_after(&self, offset: u64) -> Result<String> {
+        let (mut log, mut text) = (fs::File::open(&self.log)?, Vec::new());
+        log.seek(SeekFrom::Start(offset))?;
+        log.read_to_end(&mut text)?;
+        Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
     /// Returns the end of its log.
@@ -279,9 +365,24 @@ fn led_partitions(page: &str) -> BTreeSet<u32> {
     lines.collect()
 }
 
+/// Returns the sum of all series of a metric.
+fn sum_of(page: &str, name: &str) -> f64 {
+    let values = page.lines().filter_map(|line| {
+        let (series, value) = line.rsplit_once(' ')?;
+        (series.split('{').next()? == name).then(|| value.parse::<f64>().ok())?
+    });
+    values.sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_series_of_a_metric_are_summed() {
+        let page = "# TYPE a counter\na{file=\"b c\"} 1\na 2\na_total 4\n";
+        assert_eq!(sum_of(page, "a").to_string(), "3");
+    }
 
     #[test]
     fn leadership_is_read_from_metrics() {

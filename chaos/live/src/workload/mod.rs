@@ -26,7 +26,10 @@ use anyhow::Result;
 use longhaul_client::Code;
 use parking_lot::Mutex;
 use tokio::time::{Instant as TokioInstant, timeout_at};
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::AbortOnDropHandle,
+};
 
 use crate::{
     record::{Observation, Raised, Signal},
@@ -182,6 +185,19 @@ impl Workload {
             signals::send(Arc::clone(&shared), client),
         );
         Ok(workload)
+    }
+
+    /// Sends large signals until the guard is dropped. They make the nodes begin new log segments, flush a
+    /// partition and purge its log, which the small calls of the workload would take minutes for.
+    ///
+    /// # Errors
+    /// If a client cannot connect.
+    pub async fn bulk(&mut self) -> Result<DropGuard> {
+        let (shared, nth) = (Arc::clone(&self.shared), self.jobs.len());
+        let (client, stop) = (shared.caller(nth).await?, shared.stop.child_token());
+        let job = signals::send_bulk(shared, client, nth, stop.clone());
+        self.run(format!("bulk {nth}"), job);
+        Ok(stop.drop_guard())
     }
 
     fn run(&mut self, name: String, job: impl Future<Output = ()> + Send + 'static) {
