@@ -110,6 +110,10 @@ impl Rows for ChunkedRows {
     fn flush(&self) -> Result<(), TableFault> {
         self.stored.flush()
     }
+
+    fn is_damaged(&self) -> bool {
+        self.stored.is_damaged()
+    }
 }
 
 fn is_instance(key: &[u8]) -> bool {

@@ -15,6 +15,7 @@ mod chunks;
 pub mod config;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;
+mod damage;
 mod division;
 mod fault;
 pub mod keys;
@@ -30,6 +31,7 @@ pub mod transfer;
 mod waiting;
 
 pub use config::Config;
+pub use damage::{Damage, Scrub, says_damaged};
 pub use division::{Division, Whole};
 pub use fault::is_full;
 pub use mem::MemStore;

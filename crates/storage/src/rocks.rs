@@ -12,12 +12,14 @@
 //! ingested into a new one while the old one is still complete.
 
 mod blob_files;
+mod damage;
 mod disk_full;
 mod halves;
 mod manifest;
 mod node_metadata;
 mod options;
 mod rows;
+mod scrub;
 mod staging;
 mod stalls;
 mod view;
@@ -41,9 +43,11 @@ pub use rows::RocksRows;
 
 use crate::chunks::{ChunkedStaging, Chunking};
 use crate::config::Config;
+use crate::damage::{Damage, Scrub};
 use crate::fault::fault;
 use crate::rows::{Halves, OnFullDisk, Rows, StagedRows, Store};
 use blob_files::BlobFiles;
+use damage::Marks;
 use disk_full::Room;
 pub(crate) use disk_full::says_full;
 use options::{BLOB_BYTES_MIN, Tuning};
@@ -77,6 +81,7 @@ pub(crate) struct Database {
     /// Number of stagings that were begun since the database was opened.
     stagings: AtomicU64,
     room: Room,
+    marks: Marks,
     stalls: Mutex<Stalls>,
     ends_compactions: AtomicBool,
     /// Dropped after `db`.
@@ -122,9 +127,10 @@ impl RocksStore {
             .collect();
         let tuning = Tuning::new(config, copies.len());
         let options = tuning.database();
+        let marks = Marks::load(dir, &copies);
         let families: Vec<ColumnFamilyDescriptor> = names
             .iter()
-            .map(|name| ColumnFamilyDescriptor::new(name, family_options(&tuning, name)))
+            .map(|name| ColumnFamilyDescriptor::new(name, family_options(&tuning, &marks, name)))
             .collect();
         let db = DBWithThreadMode::open_cf_descriptors(&options, dir, families)
             .inspect_err(|error| {
@@ -140,6 +146,7 @@ impl RocksStore {
             families: Mutex::default(),
             stagings: AtomicU64::new(0),
             room: Room::new(),
+            marks,
             stalls: Mutex::default(),
             ends_compactions: AtomicBool::new(false),
             open: Arc::new(()),
@@ -154,6 +161,7 @@ impl RocksStore {
                 database.drop_copy(copy)?;
             }
         }
+        database.check_sizes(|_| true);
         Ok(Self {
             database: Arc::new(database),
         })
@@ -258,6 +266,29 @@ impl Store for RocksStore {
         self.database.tuning.buffered_bytes()
     }
 
+    fn damage(&self) -> BTreeMap<PartitionId, Damage> {
+        self.database.damage()
+    }
+
+    fn is_halted_by_damage(&self) -> bool {
+        self.database.marks.is_halted()
+    }
+
+    fn on_damage(&self, notify: Box<dyn Fn() + Send + Sync>) {
+        self.database.marks.listen(notify);
+    }
+
+    fn locate_damage(&self, partition: PartitionId) {
+        if let Ok(Some(copy)) = self.database.current(partition) {
+            self.database.locate_damage(&copy.name());
+        }
+    }
+
+    fn scrub(&self) -> Option<Box<dyn Scrub>> {
+        let pass = scrub::RocksScrub::new(Arc::clone(&self.database));
+        Some(Box::new(pass))
+    }
+
     fn file_bytes(&self, partition: PartitionId) -> u64 {
         self.property(partition, properties::LIVE_SST_FILES_SIZE)
             + self.blob_files(partition).map_or(0, |it| it.bytes())
@@ -272,21 +303,36 @@ impl Store for RocksStore {
     }
 
     fn compact(&self, partition: PartitionId) -> bool {
+        // A compaction that reads a damaged file makes the whole database reject writes.
+        let damage = self.damage().remove(&partition);
+        if damage.as_ref().is_some_and(damage::is_in_table) {
+            return false;
+        }
         if let Some(family) = self.family_of(partition) {
             self.database.compact(&family);
-            BlobFiles::of(&self.database, family).collect_garbage();
+            if damage.is_none() {
+                BlobFiles::of(&self.database, family).collect_garbage();
+            }
+            self.database.check_compactions();
         }
         !self.database.ends_compactions.load(Ordering::Relaxed) && !self.database.room.was_full()
     }
 
     fn needs_compaction(&self, partition: PartitionId) -> bool {
-        self.blob_files(partition)
-            .is_some_and(|it| it.need_rewrite())
+        !self.damage().contains_key(&partition)
+            && self
+                .blob_files(partition)
+                .is_some_and(|it| it.need_rewrite())
     }
 
     fn erase_garbage(&self, partition: PartitionId) -> bool {
-        self.blob_files(partition)
-            .is_none_or(|it| it.erase_garbage())
+        if self.damage().contains_key(&partition) {
+            return false;
+        }
+        let files = self.blob_files(partition);
+        let is_erased = files.is_none_or(|it| it.erase_garbage());
+        self.database.check_compactions();
+        is_erased
     }
 
     fn watch_older_views(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
@@ -371,7 +417,9 @@ impl Database {
 
     fn drop_copy(&self, copy: Incarnation) -> Result<(), TableFault> {
         let name = copy.name();
-        match self.db.drop_cf(&name) {
+        let dropped = self.db.drop_cf(&name);
+        self.marks.remove(&name);
+        match dropped {
             // Nothing uses the column family any more, and the next start drops it.
             Err(error) if says_full(error.as_ref()) && self.room.halts() => Ok(()),
             dropped => dropped.map_err(|error| fault(&name, error)),
@@ -393,9 +441,13 @@ impl Incarnation {
     }
 }
 
-fn family_options(tuning: &Tuning, name: &str) -> Options {
+fn family_options(tuning: &Tuning, marks: &Marks, name: &str) -> Options {
     if Incarnation::parse(name).is_some() {
-        tuning.partition()
+        let mut options = tuning.partition();
+        if marks.get(name).as_ref().is_some_and(damage::is_in_table) {
+            options.set_disable_auto_compactions(true);
+        }
+        options
     } else {
         tuning.facts()
     }

@@ -12,10 +12,12 @@
 //!
 //! Writes are atomic and visible immediately, but durable only after [`Rows::flush`]. The store may also flush earlier.
 //! After a crash, the rows have the state after one of the writes: the last one that was flushed, or a later one. Every
-//! error is a fault: the store is broken, and the replicas that use it must stop.
+//! error is a fault: the store is broken, and the replicas that use it must stop. The exception is [`Damage`], which
+//! affects only some rows of one replica.
 
 mod batch;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +26,8 @@ pub use batch::{Operation, RowBatch};
 use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::PartitionId;
+
+use crate::damage::{Damage, Scrub};
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -79,6 +83,11 @@ pub trait Rows: Send + Sync {
     /// # Errors
     /// [`TableFault`] if the store is broken.
     fn flush(&self) -> Result<(), TableFault>;
+
+    /// Returns whether [`Store::damage`] lists these rows.
+    fn is_damaged(&self) -> bool {
+        false
+    }
 }
 
 /// A snapshot of the rows of one partition replica. Drop it soon, because the store keeps older versions of rows for
@@ -188,6 +197,29 @@ pub trait Store: Send + Sync {
     /// Returns about how many bytes of writes are only in memory.
     fn unflushed_bytes(&self) -> u64 {
         0
+    }
+
+    /// Returns the partitions in whose files any read has met damage, also before the store was opened. A partition is listed until
+    /// its rows are replaced or removed, or a scrub finds them intact.
+    fn damage(&self) -> BTreeMap<PartitionId, Damage> {
+        BTreeMap::new()
+    }
+
+    /// Returns whether a compaction has met damage, so that the store rejects all writes until it is opened again. The damage is
+    /// then known, and not met again.
+    fn is_halted_by_damage(&self) -> bool {
+        false
+    }
+
+    /// Sets the function that is called, from any thread, after either of these two has changed. Only the first call has an effect.
+    fn on_damage(&self, _notify: Box<dyn Fn() + Send + Sync>) {}
+
+    /// Looks for the damaged files of a partition, unless some are known. Blocks for a long time.
+    fn locate_damage(&self, _partition: PartitionId) {}
+
+    /// Begins a pass over all files. Returns `None` if the store has no files.
+    fn scrub(&self) -> Option<Box<dyn Scrub>> {
+        None
     }
 
     /// Returns the size of a partition's files, in bytes; 0 if it has none.

@@ -52,6 +52,14 @@ impl<'a> BlobFiles<'a> {
         self.property("rocksdb.live-blob-file-size")
     }
 
+    /// Returns the name of each file, and the size of its records.
+    pub(super) fn record_bytes(&self) -> Vec<(String, u64)> {
+        let files = self.list().into_iter().flatten();
+        files
+            .map(|it| (format!("{:06}.blob", it.number), it.bytes))
+            .collect()
+    }
+
     /// Returns whether there is much garbage or there are too many files, and enough free space to do something about it.
     pub(super) fn need_rewrite(&self) -> bool {
         let garbage_bytes = self.property("rocksdb.live-blob-file-garbage-size");

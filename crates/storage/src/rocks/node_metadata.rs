@@ -15,7 +15,7 @@ use super::{Database, Incarnation};
 use crate::fault::fault;
 use crate::records::{decode_incarnation, encode_incarnation};
 
-const FAMILY: &str = "node";
+pub(super) const FAMILY: &str = "node";
 
 /// Returns the key of a caller's fact.
 pub(super) fn key(name: &[u8]) -> Vec<u8> {
@@ -69,7 +69,7 @@ impl Database {
             self.db.flush_cf(&family)
         };
         let written = self.room.attempt(write);
-        written.map_err(|error| fault(FAMILY, error))
+        written.map_err(|error| self.write_failed(FAMILY, &error))
     }
 
     /// Returns the incarnation of a partition that is in use.

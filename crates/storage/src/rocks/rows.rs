@@ -9,7 +9,6 @@ use rocksdb::{BoundColumnFamily, ReadOptions, ReadTier, WriteBatch, WriteOptions
 use super::blob_files::BlobFiles;
 use super::view::RocksView;
 use super::{Database, Incarnation};
-use crate::fault::fault;
 use crate::keys;
 use crate::rows::{Operation, Row, RowBatch, Rows, RowsView};
 
@@ -45,7 +44,7 @@ impl RocksRows {
     }
 
     pub(super) fn broken(&self, error: rocksdb::Error) -> TableFault {
-        fault(&self.family, error)
+        self.database.read_failed(&self.family, &error)
     }
 }
 
@@ -124,13 +123,17 @@ impl Rows for RocksRows {
             BlobFiles::of(&self.database, family.clone()).adjust_automatic_gc(&self.family);
         }
         let written = self.database.room.attempt(write);
-        written.map_err(|error| self.broken(error))
+        written.map_err(|error| self.database.write_failed(&self.family, &error))
     }
 
     fn flush(&self) -> Result<(), TableFault> {
         let family = self.family()?;
         let flush = || self.database.db.flush_cf(&family);
         let flushed = self.database.room.attempt(flush);
-        flushed.map_err(|error| self.broken(error))
+        flushed.map_err(|error| self.database.write_failed(&self.family, &error))
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.database.marks.get(&self.family).is_some()
     }
 }

@@ -153,7 +153,7 @@ impl Database {
                 .ingest_external_file_cf_opts(&family, &options, files)
         };
         let ingested = self.room.attempt(ingest);
-        ingested.map_err(|error| fault(&name, error))
+        ingested.map_err(|error| self.write_failed(&name, &error))
     }
 }
 

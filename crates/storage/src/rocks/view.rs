@@ -16,7 +16,6 @@ use rocksdb::{
 use self_cell::self_cell;
 
 use super::{Database, RocksRows};
-use crate::fault::fault;
 use crate::rows::{Cursor, RowsView};
 
 type Db = DBWithThreadMode<MultiThreaded>;
@@ -40,7 +39,7 @@ pub(super) struct RocksView {
 
 struct RocksCursor<'a> {
     rows: DBRawIteratorWithThreadMode<'a, Db>,
-    family: &'a str,
+    view: &'a RocksView,
     direction: Direction,
 }
 
@@ -61,7 +60,7 @@ impl RowsView for RocksView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableFault> {
         let (snapshot, family) = self.moment.borrow_dependent();
         let found = snapshot.get_cf(family, key);
-        let found = found.map_err(|error| fault(&self.family, error))?;
+        let found = found.map_err(|error| self.broken(&error))?;
         Ok(found.map(Bytes::from))
     }
 
@@ -75,6 +74,10 @@ impl RowsView for RocksView {
 }
 
 impl RocksView {
+    fn broken(&self, error: &rocksdb::Error) -> TableFault {
+        self.moment.borrow_owner().read_failed(&self.family, error)
+    }
+
     fn open_cursor(
         &self,
         range: Range<Vec<u8>>,
@@ -88,7 +91,7 @@ impl RocksView {
         let (snapshot, family) = self.moment.borrow_dependent();
         let mut cursor = RocksCursor {
             rows: snapshot.raw_iterator_cf_opt(family, options),
-            family: &self.family,
+            view: self,
             direction,
         };
         // For an empty range, the iterator is not positioned, which is equivalent to its end.
@@ -107,10 +110,7 @@ impl RocksCursor<'_> {
     fn check(&self) -> Result<(), TableFault> {
         match self.rows.valid() {
             true => Ok(()),
-            false => self
-                .rows
-                .status()
-                .map_err(|error| fault(self.family, error)),
+            false => self.rows.status().map_err(|error| self.view.broken(&error)),
         }
     }
 }

@@ -1,0 +1,32 @@
+//! Damage to the files of a partition replica, and the scrub that looks for it.
+
+use std::collections::BTreeSet;
+
+use longhaul_engine::tables::TableFault;
+
+/// The words in every fault that is caused by damage.
+pub(crate) const DAMAGED: &str = "stored data is damaged";
+
+/// What is known about the damage to one replica's files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Damage {
+    /// The first error.
+    pub reason: String,
+    /// Names of the damaged files in the store's directory. May be empty until [`crate::Store::locate_damage`] has run.
+    pub files: BTreeSet<String>,
+}
+
+/// One pass over all files of a store. Damage that it finds is recorded like that which any other read meets.
+pub trait Scrub: Send {
+    /// Reads and verifies about `bytes` more bytes. Returns whether there is more to read. Blocks.
+    ///
+    /// # Errors
+    /// [`TableFault`] if something cannot be read, and the cause is not damage to a replica. The pass is then incomplete.
+    fn step(&mut self, bytes: usize) -> Result<bool, TableFault>;
+}
+
+/// Returns whether the text of an error quotes a fault that was caused by damage. Other replicas may be intact.
+#[must_use]
+pub fn says_damaged(error: &str) -> bool {
+    error.contains(DAMAGED)
+}
