@@ -120,17 +120,31 @@ pub(crate) struct Frozen {
     index: Option<u64>,
     /// Bytes of log whose changes are durable in storage once these are.
     covered: u64,
+    /// Set if nothing was frozen, because the tables must not be written any more.
+    refusal: Option<Refusal>,
+}
+
+enum Refusal {
+    /// See [`Core::is_torn`]. The state machine reports the fault.
+    Torn,
+    /// See [`Core::failed_write`].
+    Failed(TableFault),
 }
 
 impl Frozen {
     /// Freezes the changes so far. Must be called between two entries, while no other checkpoint is being written.
     pub(crate) fn of(shared: &Shared, core: &mut Core) -> Self {
+        let refusal = match &core.failed_write {
+            Some(fault) => Some(Refusal::Failed(fault.clone())),
+            None => core.is_torn.then_some(Refusal::Torn),
+        };
         prepare_index(shared, core);
         if !core.tables.is_checkpointing() {
             core.bytes_since_written = 0;
         }
         Self {
-            checkpoint: core.tables.freeze(),
+            checkpoint: refusal.is_none().then(|| core.tables.freeze()).flatten(),
+            refusal,
             durability: core.tables.durability(),
             generation: core.generation,
             index: core.tables.applied().map(|it| it.index),
@@ -161,10 +175,19 @@ impl Frozen {
 
     fn write_rows(&mut self, checkpoints: &Checkpoints) -> Result<(), TableFault> {
         let shared = &checkpoints.shared;
+        if let Some(Refusal::Failed(fault)) = self.refusal.take() {
+            return Err(fault);
+        }
         let Some(checkpoint) = self.checkpoint.take() else {
             return Ok(());
         };
-        let mut written = checkpoint.write()?;
+        let mut written = checkpoint.write().inspect_err(|fault| {
+            let mut core = shared.lock();
+            if core.generation == self.generation {
+                core.failed_write = Some(fault.clone());
+                checkpoints.written.notify_waiters();
+            }
+        })?;
         let (report, mut notifications) = (written.take_report(), Notifications::default());
         let (replaced, followed) = {
             let mut core = shared.lock();
@@ -291,7 +314,7 @@ async fn freeze(checkpoints: &Checkpoints) -> Frozen {
         let written = checkpoints.written.notified();
         {
             let mut core = shared.lock();
-            if !core.tables.is_checkpointing() {
+            if !core.tables.is_checkpointing() || core.failed_write.is_some() {
                 return Frozen::of(shared, &mut core);
             }
         }
@@ -305,6 +328,9 @@ async fn write(
     group: &Group,
 ) -> Result<Result<(), TableFault>, Stopped> {
     let frozen = freeze(checkpoints).await;
+    if matches!(frozen.refusal, Some(Refusal::Torn)) {
+        return Err(Stopped);
+    }
     if let Some(index) = frozen.index {
         group.flush_log(index).await?;
     }

@@ -36,6 +36,10 @@ pub(crate) struct Core {
     pub(crate) bytes_since_durable: u64,
     /// Bytes of log applied since the last checkpoint was frozen.
     pub(crate) bytes_since_written: u64,
+    /// Set while an entry is applied. If that fails, the tables have a part of its changes, and must never be written.
+    pub(crate) is_torn: bool,
+    /// The fault with which a checkpoint has failed. Its changes are not in the rows, so no later one may be written.
+    pub(crate) failed_write: Option<TableFault>,
 }
 
 impl Core {
@@ -148,6 +152,8 @@ impl Shared {
                 calls: BTreeMap::new(),
                 bytes_since_durable: log_bytes.saturating_sub(config.durable_checkpoint_bytes),
                 bytes_since_written: 0,
+                is_torn: false,
+                failed_write: None,
             }),
             waiting_bytes_max: waiting_bytes_max.into(),
             uncollected: Mutex::default(),
@@ -181,7 +187,7 @@ impl Shared {
         self.core.lock()
     }
 
-    /// Reports an error of the storage. The node stops then.
+    /// Reports an error of the storage. The node then stops this replica, or the whole process.
     pub(crate) fn report(&self, fault: TableFault) {
         (self.node.on_fault)(self.id, fault.to_string());
     }
@@ -397,7 +403,7 @@ impl Shared {
 
     /// Runs `act` on the leader's state and the tables. Returns `None` if this replica does not lead.
     ///
-    /// Errors of the storage are reported, and return `None`, too, because the node is about to stop.
+    /// Errors of the storage are reported, and return `None`, too, because the replica is about to stop.
     pub(crate) fn with_leader<R>(
         &self,
         act: impl FnOnce(&mut Leader, &mut PartitionTables, &mut Notifications) -> Result<R, TableFault>,

@@ -71,7 +71,7 @@ pub enum ReadError {
     /// The read asks about a time that the leader cannot judge any more. Retries cannot succeed.
     #[error("{OUTDATED}")]
     Outdated,
-    /// Storage is broken. The node is about to stop.
+    /// Storage is broken or damaged.
     #[error(transparent)]
     Fault(#[from] TableFault),
 }

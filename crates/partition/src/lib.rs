@@ -53,6 +53,7 @@ mod partitions;
 mod preparation;
 mod proposer;
 mod rate;
+mod rebuild;
 mod replica;
 mod retention;
 mod running_work;

@@ -164,6 +164,7 @@ impl Machine for PartitionMachine {
         let mut digest = apply_digest::ApplyDigest::default();
         {
             let mut core = self.shared.lock();
+            core.is_torn = true;
             let Core {
                 tables,
                 leader,
@@ -227,6 +228,7 @@ impl Machine for PartitionMachine {
             *bytes_since_durable += bytes;
             *bytes_since_written += bytes;
             self.unwritten = core.unwritten_bytes();
+            core.is_torn = false;
         }
         if self.shared.node.config.checkpoint_interval.is_zero() {
             self.write_through(position)?;
@@ -276,7 +278,7 @@ impl Machine for PartitionMachine {
         let (shared, checkpoints) = (&self.shared, self.checkpoints.clone());
         let frozen = {
             let mut core = shared.lock();
-            if core.tables.is_checkpointing() {
+            if core.tables.is_checkpointing() && core.failed_write.is_none() {
                 return Err(MachineFault::new(
                     "a checkpoint was requested while another one is being written",
                 ));
@@ -292,7 +294,14 @@ impl Machine for PartitionMachine {
 
     fn export(&mut self) -> Result<Option<Snapshot>, MachineFault> {
         let rows = self.shared.tables().rows().clone();
-        transfer::export(&*rows).map_err(MachineFault::new)
+        let exported = transfer::export(&*rows).map_err(MachineFault::new)?;
+        // Entries without commands cause no checkpoint, but a damaged replica may need a snapshot that includes them.
+        let position = exported.as_ref().and_then(|it| it.applied.position);
+        let mut core = self.shared.lock();
+        if position.map(storage_position) != core.tables.applied() {
+            core.bytes_since_written = core.bytes_since_written.max(1);
+        }
+        Ok(exported)
     }
 
     fn staging(&self) -> Arc<dyn Staging> {

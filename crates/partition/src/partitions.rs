@@ -317,6 +317,10 @@ impl Partitions {
         removed.map_err(|fault| DiscardError::Rows(id, fault))
     }
 
+    pub(crate) fn setup(&self) -> &Setup {
+        &self.0.setup
+    }
+
     /// Returns this node's replica of a partition.
     #[must_use]
     pub fn hosted(&self, id: PartitionId) -> Option<Partition> {

@@ -146,7 +146,7 @@ pub(crate) async fn run(splitter: Arc<Splitter>) {
         }
         let is_prepared = match splitter.divide(&mut begun, &map).await {
             Ok(is_prepared) => is_prepared,
-            // Also if a snapshot has replaced the rows meanwhile. Other users of a broken store stop the node.
+            // Also if a snapshot has replaced the rows meanwhile. The node learns of damage from the store.
             Err(fault) => {
                 tracing::warn!(partition = %shared.id, %fault, "could not prepare a split; beginning again");
                 drop(begun);

@@ -16,7 +16,10 @@ pub(crate) fn export(rows: &dyn Rows) -> Result<Option<Snapshot>, TableFault> {
     let outgoing = Outgoing::open(rows)?;
     Ok(outgoing.map(|outgoing| Snapshot {
         applied: applied(outgoing.applied(), outgoing.membership()),
-        chunks: Box::new(Reader(outgoing)),
+        chunks: Box::new(Reader {
+            outgoing,
+            is_damaged: rows.is_damaged(),
+        }),
     }))
 }
 
@@ -55,11 +58,18 @@ fn applied(
     }
 }
 
-struct Reader(Outgoing);
+struct Reader {
+    outgoing: Outgoing,
+    is_damaged: bool,
+}
 
 impl SnapshotReader for Reader {
     fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
-        self.0.next_chunk().map_err(io::Error::other)
+        self.outgoing.next_chunk().map_err(io::Error::other)
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.is_damaged
     }
 }
 

@@ -26,6 +26,7 @@ use tokio::{
 };
 
 pub use self::backup::read_commands;
+pub use self::held_log::LogHold;
 pub use self::members::{ChangeError, Membership};
 use self::read_index::ReadIndexBatches;
 use crate::{
@@ -73,6 +74,8 @@ struct Replica {
     purgeable: parking_lot::Mutex<Option<u64>>,
     /// See [`Group::keep_for_backup`].
     kept_after: parking_lot::Mutex<u64>,
+    /// Has a clone in each [`LogHold`].
+    holds: Arc<()>,
     snapshots: SentSnapshots,
     catching_up: parking_lot::Mutex<CatchingUp>,
 }
@@ -320,6 +323,7 @@ impl Group {
                 holds_log: config.holds_log,
                 purgeable: parking_lot::Mutex::default(),
                 kept_after: parking_lot::Mutex::new(if config.has_backup { 0 } else { u64::MAX }),
+                holds: Arc::default(),
                 snapshots,
                 catching_up: parking_lot::Mutex::new(CatchingUp::NotBegun),
             })))
@@ -543,7 +547,9 @@ impl Group {
     /// # Errors
     /// The replica has stopped.
     pub async fn purge(&self, upto: Option<Position>) -> Result<(), Stopped> {
-        let Some(upto) = upto else { return Ok(()) };
+        let Some(upto) = upto.filter(|_| !self.is_log_held()) else {
+            return Ok(());
+        };
         let upto = upto.index.min(self.kept_after());
         let purged = self.0.raft.trigger().purge_log(upto).await;
         purged.map_err(|_| Stopped)

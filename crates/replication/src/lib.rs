@@ -29,6 +29,7 @@ mod log_store;
 mod machine;
 mod network;
 mod quiet_periods;
+mod replacement;
 mod replica_record;
 mod server_state;
 mod single_voter;
@@ -41,8 +42,8 @@ pub use bootstrap::initial_state;
 pub use config::{BlockingThread, GroupConfig};
 pub use fault::{GroupFault, OnFault, RolledBack, StateLost};
 pub use group::{
-    ChangeError, Group, GroupSetup, Membership, Progress, ProposeError, ReadError, StartError,
-    Stopped, read_commands,
+    ChangeError, Group, GroupSetup, LogHold, Membership, Progress, ProposeError, ReadError,
+    StartError, Stopped, read_commands,
 };
 pub use leadership::Leadership;
 pub use longhaul_wal::{GroupId, GroupLog};
@@ -50,6 +51,7 @@ pub use machine::{
     Applied, Checkpoint, CompressionFilter, ForcedCheckpoint, Machine, MachineFault, Snapshot,
     SnapshotReader, Stage, StagedState, Staging,
 };
-pub use network::{HeartbeatClock, Network, RemoteConfig};
+pub use network::{HeartbeatClock, Network, Offer, RemoteConfig};
+pub use replacement::Replacement;
 pub use replica_record::{destroy_log, is_rolled_back};
 pub use types::{NodeId, Position};

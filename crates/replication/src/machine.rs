@@ -151,6 +151,11 @@ pub trait SnapshotReader: Send + 'static {
     /// # Errors
     /// The state cannot be read. The receiver then installs none of it.
     fn next_chunk(&mut self) -> io::Result<Option<Bytes>>;
+
+    /// Returns whether the state is known to be damaged, so that it cannot replace another damaged one.
+    fn is_damaged(&self) -> bool {
+        false
+    }
 }
 
 /// Collects snapshots beside the state, while the state is in use.

@@ -54,7 +54,7 @@ pub enum ReadError {
     /// Retries cannot succeed, because the read asks about a time that the leader cannot judge any more.
     #[error("{OUTDATED}")]
     Outdated,
-    /// The storage of the leader's node is broken, and that node is about to stop.
+    /// The storage of the leader's node is broken, or it is damaged and no intact replica has taken over.
     #[error("{0}")]
     Fault(Cow<'static, str>),
 }

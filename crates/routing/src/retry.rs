@@ -94,6 +94,8 @@ impl RetryState {
                 }
             }
             Failure::Unavailable(_) | Failure::Moved(_) => {}
+            // The leader hands over to an intact replica.
+            Failure::Fault(why) if longhaul_storage::says_damaged(why) => {}
             Failure::Unknown(_) | Failure::DiskFull { waits: true, .. } => {
                 self.unknown = Some(failure.clone());
             }
@@ -273,6 +275,17 @@ mod tests {
             without.failed(later, None, unavailable()),
             RetryDecision::Stop(unavailable())
         );
+    }
+
+    #[test]
+    fn a_read_that_meets_damage_waits_for_another_leader() {
+        let damaged = || Failure::Fault("p0-1: stored data is damaged: Corruption".into());
+        let now = Instant::now();
+        let mut attempts = RetryState::new(now, RetryLimit::Timeout(RETRY_TIMEOUT));
+        let next = attempts.failed(now, None, damaged());
+        assert_eq!(next, RetryDecision::After(PAUSE_MIN));
+        let next = attempts.failed(now + RETRY_TIMEOUT, None, damaged());
+        assert_eq!(next, RetryDecision::Stop(damaged()));
     }
 
     #[test]

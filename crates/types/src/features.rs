@@ -70,6 +70,8 @@ features! {
     AcknowledgedEvents: 9, "drop only the kept events in a rewind",
         "Completed and terminated instances drop external events without an error, and so do failed ones beyond their \
          [limit](../develop/rewinding.md#events-sent-after-the-failure). `--drop-events` needs `--from`.";
+    RebuildingReplicas: 9, "rebuild damaged replicas",
+        "A [damaged replica](failures.md#damaged-files) is rebuilt only from another upgraded node.";
     Cancellation: 9, "cancel instances",
         "Requests to cancel an instance are rejected, and task queues cannot be uncancelable. A 0.5 node delivers the event \
          `longhaul.cancel` like any other, and so do all nodes if an orchestration sends it.";

@@ -83,6 +83,11 @@ impl From<AppendResult<TypeConfig>> for AppendOutcome {
 /// A part of a snapshot that is being sent.
 #[derive(Debug, Clone)]
 pub(crate) enum SnapshotPart {
+    /// Asks for a snapshot that includes the entry with index `purged`.
+    Wanted {
+        group: GroupId,
+        purged: Option<u64>,
+    },
     Begin {
         group: GroupId,
         vote: Vote,
@@ -335,6 +340,12 @@ pub(crate) fn encode_snapshot_part(part: SnapshotPart) -> Bytes {
                 membership: Some(stored_membership_message(&meta.last_membership)),
             })
         }
+        SnapshotPart::Wanted { group, purged } => {
+            snapshot_part::Part::Wanted(proto::SnapshotWanted {
+                group: group.0,
+                purged,
+            })
+        }
         SnapshotPart::Chunk(chunk) => snapshot_part::Part::Chunk(chunk),
         SnapshotPart::End { chunks, bytes } => {
             snapshot_part::Part::End(proto::SnapshotEnd { chunks, bytes })
@@ -358,6 +369,10 @@ pub(crate) fn decode_snapshot_part(bytes: Bytes) -> Result<SnapshotPart, DecodeF
                 },
             }
         }
+        snapshot_part::Part::Wanted(wanted) => SnapshotPart::Wanted {
+            group: GroupId(wanted.group),
+            purged: wanted.purged,
+        },
         snapshot_part::Part::Chunk(chunk) => SnapshotPart::Chunk(chunk),
         snapshot_part::Part::End(end) => SnapshotPart::End {
             chunks: end.chunks,

@@ -1,6 +1,7 @@
 //! Purges the log as far as a checkpoint allows, except for the entries that other replicas still need.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use openraft::async_runtime::WatchReceiver;
 
@@ -11,7 +12,25 @@ use crate::types::NodeId;
 /// A replica that lacks more bytes of log than this is behind, however rare the checkpoints are.
 const LAG_BYTES_MAX: u64 = 16 << 20;
 
+/// Keeps a replica from purging its log until this is dropped.
+#[derive(Debug)]
+pub struct LogHold {
+    _count: Arc<()>,
+}
+
 impl Group {
+    /// Keeps the whole log, so that it can continue from a [`crate::Replacement`] that is being received.
+    #[must_use]
+    pub fn hold_log(&self) -> LogHold {
+        LogHold {
+            _count: self.0.holds.clone(),
+        }
+    }
+
+    pub(super) fn is_log_held(&self) -> bool {
+        Arc::strong_count(&self.0.holds) > 1
+    }
+
     /// Purges the entries that were held for replicas that have received them since. Returns the replica for which the oldest
     /// entries are still held, if any are. The caller has to limit their size: see [`Group::give_up_hold`].
     ///
@@ -46,7 +65,7 @@ impl Group {
     async fn purge_except_for(&self, ignored: usize) -> Result<Option<NodeId>, Stopped> {
         let purgeable = self.purgeable().min(Some(self.kept_after()));
         let (matched, purged) = self.matched();
-        if purgeable <= purged {
+        if purgeable <= purged || self.is_log_held() {
             return Ok(None);
         }
         let needs = self.0.snapshots.needs(&matched, purged);

@@ -13,7 +13,7 @@ use openraft::{network::RaftNetworkFactory, raft::SnapshotResponse};
 use tokio::{sync::watch, time};
 
 pub(crate) use self::peer::{Peer, PeerClient, Responses, unreachable};
-pub use self::remote::{HeartbeatClock, Network, RemoteConfig};
+pub use self::remote::{HeartbeatClock, Network, Offer, RemoteConfig};
 pub(crate) use self::rollback_detection::MatchIndexes;
 use self::{fast_election::ElectionTrigger, peer::StateSnapshot};
 use crate::{

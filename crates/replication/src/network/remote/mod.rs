@@ -48,6 +48,7 @@ use tokio::{
     time::Instant,
 };
 
+pub use self::snapshot::Offer;
 use self::{
     failure_detector::FailureDetector,
     rate::Rate,
@@ -140,7 +141,7 @@ struct Shared {
     doubted: Mutex<BTreeSet<NodeId>>,
     /// See [`Network::probe_awaited`].
     awaited: OnceLock<Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>>,
-    rate: Rate,
+    rate: Arc<Rate>,
     dialogues: Mutex<BTreeMap<NodeId, Arc<PeerConnection>>>,
     jobs: Mutex<JoinSet<()>>,
 }
@@ -163,7 +164,7 @@ impl Network {
     pub fn remote(node: NodeId, links: Arc<dyn Links>, config: RemoteConfig) -> Self {
         let shared = Arc::new(Shared {
             node,
-            rate: Rate::new(config.snapshot_bytes_per_second),
+            rate: Arc::new(Rate::new(config.snapshot_bytes_per_second)),
             links,
             config,
             replicas: Arc::default(),
@@ -189,6 +190,7 @@ impl Network {
             jobs.spawn(take_snapshots(
                 shared.replicas.clone(),
                 shared.config.clone(),
+                shared.rate.clone(),
                 node,
                 snapshots,
             ));
@@ -239,6 +241,7 @@ async fn serve_requests(here: Here, config: RemoteConfig, mut links: Incoming) {
 async fn take_snapshots(
     replicas: Arc<Replicas>,
     config: RemoteConfig,
+    rate: Arc<Rate>,
     node: NodeId,
     mut links: Incoming,
 ) {
@@ -248,7 +251,7 @@ async fn take_snapshots(
             link = links.recv() => match link {
                 Some(link) => {
                     let busy = taking.len() >= config.snapshots_max;
-                    taking.spawn(take_snapshot(replicas.clone(), config.clone(), node, link, busy));
+                    taking.spawn(take_snapshot(replicas.clone(), config.clone(), rate.clone(), node, link, busy));
                 }
                 None => return,
             },
@@ -260,6 +263,7 @@ async fn take_snapshots(
 async fn take_snapshot(
     replicas: Arc<Replicas>,
     config: RemoteConfig,
+    rate: Arc<Rate>,
     node: NodeId,
     link: Link,
     busy: bool,
@@ -268,7 +272,7 @@ async fn take_snapshot(
     let taken = if busy {
         snapshot::reject(link, &config, "other snapshots are arriving").await
     } else {
-        snapshot::take(&replicas, &config, node, link).await
+        snapshot::take(&replicas, &config, &rate, node, link).await
     };
     if let Err(reason) = taken {
         tracing::info!(%peer, reason, "a snapshot was not installed; its sender retries");
@@ -491,14 +495,14 @@ impl Peer for RemotePeer {
     ) -> ResponseFuture<'_, SnapshotResponse<TypeConfig>> {
         Box::pin(async move {
             let sending = snapshot::Sending {
-                links: &*self.shared.links,
                 rate: &self.shared.rate,
                 thread: self.shared.config.snapshot_thread,
                 group: self.group,
                 to: self.to,
                 timeout,
             };
-            let stands = sending.send(vote, snapshot).await.map_err(unreachable)?;
+            let sent = sending.send(&*self.shared.links, vote, snapshot).await;
+            let stands = sent.map_err(unreachable)?;
             Ok(SnapshotResponse::new(stands))
         })
     }
