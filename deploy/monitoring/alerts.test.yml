@@ -498,6 +498,27 @@ tests:
                 The other replicas keep serving, and the node's log names the affected partitions. Stop the node, empty
                 its data directory, and start it again. It rejoins as a new node.
 
+  - name: a replica stays damaged
+    interval: 1m
+    input_series:
+      - series: longhaul_replica_damaged{instance="n1:9090", partition="3", file="000012.blob"}
+        values: 1x12
+      # This one is rebuilt.
+      - series: longhaul_replica_damaged{instance="n2:9090", partition="4", file="000007.sst"}
+        values: 1 1 0x10
+    alert_rule_test:
+      - alertname: LonghaulReplicaDamaged
+        eval_time: 9m
+      - alertname: LonghaulReplicaDamaged
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: "n1:9090", partition: "3", file: "000012.blob" }
+            exp_annotations:
+              summary: "The replica of partition 3 on n1:9090 is damaged"
+              description: >-
+                The node has not rebuilt it from an intact replica yet. `longhaul cluster health` names the file and
+                says why.
+
   - name: a replica cannot be started for two minutes
     interval: 10s
     input_series:

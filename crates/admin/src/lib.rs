@@ -86,6 +86,8 @@ pub(crate) struct Safeguards {
     pub(crate) unfinished_upgrade: Option<longhaul_proto::admin::v1::Finding>,
     /// The problems of the schedules that this node has checked.
     pub(crate) schedules: ScheduleFindings,
+    /// When this node has last verified its files.
+    pub(crate) scrubs: longhaul_node::scrub::Scrubs,
 }
 
 /// The dependencies of the Admin service.
@@ -162,6 +164,7 @@ impl Admin {
                 strangers: Some(node.strangers.clone()),
                 expects_backup,
                 schedules: monitor.findings.clone(),
+                scrubs: node.scrubs.clone(),
                 unfinished_upgrade: health::unfinished_upgrade(config.node.compatible_with),
                 split_bytes: config
                     .cluster

@@ -135,6 +135,7 @@ impl LocalNode {
         }
         let mut findings = (self.findings)();
         findings.extend(longhaul_node::memory::waiting_finding(&self.partitions));
+        findings.extend(self.safeguards.scrubs.finding(self.clock.now()));
         findings.extend(self.safeguards.unfinished_upgrade.clone());
         findings.extend(
             self.safeguards
@@ -153,6 +154,7 @@ impl LocalNode {
             disk_free_inodes: disk.as_ref().map_or(0, |disk| disk.f_favail),
             clock_ms: self.clock_ms(),
             last_backup_ms: self.last_backup.at_ms(),
+            last_scrub_ms: self.safeguards.scrubs.last_ms(),
             findings,
             backup,
             schedule_findings: self.safeguards.schedules.get(),

@@ -6,7 +6,7 @@
 //! | draining | if no other node could lead its partitions |
 //! | leaving | if the remaining nodes are too few for all replicas |
 //! | gone | while the node holds replicas, or is not leaving |
-//! | another leader of a partition | if that node has no voting replica, is down, or is not active |
+//! | another leader of a partition | if that node has no intact voting replica, is down, or is not active |
 //! | a split | for each [`Obstacle`] |
 //!
 //! A state that the node has already is always allowed.
@@ -209,6 +209,12 @@ impl Cluster<'_> {
         if self.is_down(node) {
             return Err(Rejected::NotNow(format!("{name} is down")));
         }
+        let group = self.status.groups.get(&id);
+        if group.is_some_and(|it| it.damaged.contains(&node)) {
+            return Err(Rejected::NotNow(format!(
+                "the replica of partition {partition} on {name} is damaged; wait until it has been rebuilt"
+            )));
+        }
         Ok(id)
     }
 
@@ -241,7 +247,7 @@ impl Cluster<'_> {
             Some(Obstacle::Lost(lost)) => format!("partition {lost} has lost its data; restore a backup"),
             Some(Obstacle::Moving) => "one of its replicas is being moved; wait until `longhaul partition list` shows no move".to_owned(),
             Some(Obstacle::NoLeader) => "it has no leader; see `longhaul cluster health`".to_owned(),
-            Some(Obstacle::NotCurrent(node)) => format!("its replica on {} is down or behind; start that node, or wait for it", name(node)),
+            Some(Obstacle::NotCurrent(node)) => format!("its replica on {} is down, behind or damaged; start that node, or wait for it", name(node)),
             Some(Obstacle::NoRoom(node)) => format!("{} needs twice its size in free disk space; free up space there", name(node)),
         };
         Err(Rejected::NotNow(format!(

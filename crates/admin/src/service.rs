@@ -234,6 +234,7 @@ impl Admin for Service {
             disk_bytes: report.message.disk_bytes,
             disk_free_bytes: report.message.disk_free_bytes,
             relays: report.message.relays.clone(),
+            last_scrub_ms: report.message.last_scrub_ms,
         });
         Ok(Response::new(wire::HealthReport {
             findings,

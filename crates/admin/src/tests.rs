@@ -60,6 +60,7 @@ pub(super) fn of_nodes(count: u8) -> MadeUp {
         changing: false,
         learners: [].into(),
         behind: [].into(),
+        damaged: Vec::new(),
     };
     status.groups = [PartitionId(0), PartitionId(1)]
         .map(|partition| (partition, group.clone()))

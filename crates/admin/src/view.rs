@@ -99,6 +99,11 @@ impl ClusterView<'_> {
                 remove: change.remove.map(|node| node.0),
                 phase: phase_message(phase).into(),
             }),
+            damaged: group
+                .into_iter()
+                .flat_map(|group| &group.damaged)
+                .map(|node| node.0)
+                .collect(),
             behind: group
                 .into_iter()
                 .flat_map(|group| &group.behind)

@@ -128,10 +128,25 @@ pub struct Group {
     pub learners: BTreeMap<NodeId, Option<u64>>,
     /// The replicas that get a snapshot or lack much of the log, and how many snapshots each was sent since it fell behind.
     pub behind: BTreeMap<NodeId, u32>,
+    /// The nodes that report a damaged replica. The leader does not know them, so they are added from their own reports.
+    pub damaged: Vec<NodeId>,
     /// Size of the leader's files.
     pub bytes: u64,
     /// Commands that it has applied per second, in about the last half minute.
     pub commands_per_second: u64,
+}
+
+impl Group {
+    /// Returns whether the replica on `node` is neither behind nor damaged.
+    fn is_sound(&self, node: NodeId) -> bool {
+        !self.behind.contains_key(&node) && !self.damaged.contains(&node)
+    }
+
+    /// Returns whether a move would leave only damaged voters, although there is an intact one now.
+    fn loses_last_intact(&self, plan: &Plan) -> bool {
+        let has_intact = |voters: &[NodeId]| voters.iter().any(|it| !self.damaged.contains(it));
+        has_intact(&plan.voters) && !has_intact(&plan.next_voters())
+    }
 }
 
 /// A step towards the wanted state. A step may be done twice and may fail, because the next pass computes all steps
@@ -291,10 +306,12 @@ impl Pass<'_> {
         match phase {
             // Wait for the change in progress. If its leader is lost, the next leader commits it.
             Phase::CatchingUp if group.changing => None,
+            // Wait until a damaged replica has been rebuilt from the one that is to be removed.
+            Phase::CatchingUp if group.loses_last_intact(plan) => None,
             Phase::CatchingUp => match change.add {
                 Some(node) if !group.voters.contains(&node) => match group.learners.get(&node) {
                     None => Some(Step::AddLearner { partition, node }),
-                    Some(Some(lag)) if *lag <= LAG_MAX && !group.behind.contains_key(&node) => {
+                    Some(Some(lag)) if *lag <= LAG_MAX && group.is_sound(node) => {
                         Some(switch(partition, change.add))
                     }
                     Some(_) => None,
@@ -327,8 +344,8 @@ impl Pass<'_> {
         };
         let candidates = plan.wanted.iter().chain(voters).copied().filter(stay);
         candidates.min_by_key(|node| {
-            let is_behind = group.behind.contains_key(node);
-            (is_behind, self.is_unfit(*node), !self.may_lead(*node))
+            let is_sound = group.is_sound(*node);
+            (!is_sound, self.is_unfit(*node), !self.may_lead(*node))
         })
     }
 
@@ -432,11 +449,10 @@ impl Pass<'_> {
         self.possible_leaders(plan, group).next()
     }
 
-    /// Returns the wanted nodes that may lead, are up and are not behind, in the order of preference.
+    /// Returns the wanted nodes that may lead, are up, and are neither behind nor damaged, in the order of preference.
     fn possible_leaders(&self, plan: &Plan, group: &Group) -> impl Iterator<Item = NodeId> {
-        plan.leaders().filter(|node| {
-            self.may_lead(*node) && self.is_up(*node) && !group.behind.contains_key(node)
-        })
+        plan.leaders()
+            .filter(|node| self.may_lead(*node) && self.is_up(*node) && group.is_sound(*node))
     }
 
     fn is_unfit(&self, node: NodeId) -> bool {

@@ -95,6 +95,11 @@ pub trait ReplicaOps: Send + Sync + 'static {
     /// Returns the groups of partitions that this node leads.
     fn led(&self) -> Vec<(PartitionId, controller::Group)>;
 
+    /// Returns the partitions whose replica on this node is damaged.
+    fn damaged(&self) -> Vec<PartitionId> {
+        Vec::new()
+    }
+
     /// Returns the state of this node's disk and replicas, with a `catalog` that may have a split in progress.
     fn report(&self, catalog: &Catalog) -> controller::Report;
 

@@ -112,6 +112,7 @@ impl Groups {
                 changing: false,
                 learners: BTreeMap::new(),
                 behind: BTreeMap::new(),
+                damaged: Vec::new(),
             });
             let mut alive = group.voters.iter().filter(|node| up.contains(node));
             if !up.contains(&group.leader)

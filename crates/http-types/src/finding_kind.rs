@@ -56,6 +56,7 @@ finding_kinds! {
     CompactionDebt: "compaction-debt", IfCritical;
     ClocksApart: "clocks-apart", IfCritical;
     IssuerDown: "issuer-down", IfCritical;
+    ScrubIncomplete: "scrub-incomplete", Never;
     RetentionBehind: "retention-behind", Never;
     RetentionDiffers: "retention-differs", Never;
     FewNodes: "few-nodes", Never;
@@ -77,6 +78,7 @@ finding_kinds! {
     MajorityLost: "majority-lost", Always;
     PartitionLost: "partition-lost", Always;
     ReplicaBehind: "replica-behind", Always;
+    ReplicaDamaged: "replica-damaged", Always;
     UnderReplicated: "under-replicated", Always;
     SnapshotsRepeat: "snapshots-repeat", Always;
     ZoneHoldsMajority: "zone-holds-majority", Always;
@@ -91,6 +93,7 @@ finding_kinds! {
     NoBackup: "no-backup", Never;
     BackupFailing: "backup-failing", Never;
     BackupBehind: "backup-behind", Never;
+    BackupBaseOverdue: "backup-base-overdue", Never;
     BackupLogHeld: "backup-log-held", Never;
     BackupGap: "backup-gap", Never;
     BackupHadGap: "backup-had-gap", Never;

@@ -1,6 +1,6 @@
 //! The jobs that run for as long as a node: deleting the content of removed hubs, retention, removing purged data
-//! from the disk, limiting held logs, the disk reserve for the next start, sharing the names of held entities, and looking
-//! for a second cluster and for deadlocks on the slots of task queues.
+//! from the disk, the scrub, limiting held logs, the disk reserve for the next start, sharing the names of held entities, and
+//! looking for a second cluster and for deadlocks on the slots of task queues.
 
 use std::sync::Arc;
 
@@ -83,8 +83,11 @@ impl Background {
             .router
             .clone()
             .share_held_entities(node.machine.clock.clone());
+        let (files, clock) = (node.files.clone(), node.machine.clock.clone());
+        let scrubbing = node.scrubs.clone().run(files, clock);
         Self {
             jobs: vec![
+                AbortOnDropHandle::new(tokio::spawn(scrubbing)),
                 AbortOnDropHandle::new(tokio::spawn(held_logs.run())),
                 AbortOnDropHandle::new(tokio::spawn(asking)),
                 AbortOnDropHandle::new(tokio::spawn(node.hubs.clone().finish_configured())),

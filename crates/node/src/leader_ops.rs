@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use longhaul_cluster::controller;
 use longhaul_cluster::meta::ReplicaOps;
 use longhaul_partition::{Partition, Partitions};
 use longhaul_replication::{Group, NodeId};
+use longhaul_storage::Store;
 use longhaul_types::{PartitionId, PartitionMap};
 use parking_lot::Mutex;
 
@@ -29,6 +30,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct LeaderOps {
     partitions: Arc<Mutex<Option<Partitions>>>,
+    store: Arc<OnceLock<Weak<dyn Store>>>,
     backup: Arc<OnceLock<ContinuousBackup>>,
     is_stopping: Arc<AtomicBool>,
     disk: Arc<dyn Disk>,
@@ -39,6 +41,7 @@ impl LeaderOps {
     pub(crate) fn new(machine: &Machine, data: &DataDir) -> Self {
         Self {
             partitions: Arc::default(),
+            store: Arc::default(),
             backup: Arc::default(),
             is_stopping: Arc::default(),
             disk: machine.disk.clone(),
@@ -46,7 +49,8 @@ impl LeaderOps {
         }
     }
 
-    pub(crate) fn serve(&self, partitions: Partitions) {
+    pub(crate) fn serve(&self, partitions: Partitions, store: &Arc<dyn Store>) {
+        self.store.get_or_init(|| Arc::downgrade(store));
         *self.partitions.lock() = Some(partitions);
     }
 
@@ -99,6 +103,11 @@ impl ReplicaOps for LeaderOps {
             leads.then(|| (partition.id(), as_led(&partition)))
         });
         led.collect()
+    }
+
+    fn damaged(&self) -> Vec<PartitionId> {
+        let store = self.store.get().and_then(Weak::upgrade);
+        store.map_or_else(Vec::new, |it| it.damage().into_keys().collect())
     }
 
     fn report(&self, catalog: &Catalog) -> controller::Report {
@@ -207,6 +216,7 @@ fn as_led(partition: &Partition) -> controller::Group {
         changing: membership.changing,
         learners: membership.learners,
         behind: partition.group().behind(),
+        damaged: Vec::new(),
         bytes: partition.file_bytes(),
         commands_per_second: partition.commands_per_second(),
     }

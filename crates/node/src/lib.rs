@@ -6,7 +6,7 @@
 //! PeerPort   ─┼─► Node::start ─────┼─► replicas        starts and removes partitions as the catalog says
 //! Components ─┘                    ├─► hubs            the task hubs
 //!                                  ├─► backup          copies the logs that it leads to a bucket
-//!                                  └─► background      retention, erasing, held logs, and the reserve on the disk
+//!                                  └─► background      retention, erasing, the scrub, held logs, and the reserve on the disk
 //! rejoin                           replaces a damaged data directory with data from the other nodes
 //! restore                          fills a data directory from a backup
 //! standby                          follows a bucket, and becomes such a directory when it is promoted
@@ -20,6 +20,7 @@ mod background;
 pub mod backup;
 mod clock;
 pub mod component_configs;
+mod damage;
 pub mod data_dir;
 pub mod descriptors;
 mod disk;
@@ -46,6 +47,7 @@ pub mod recover;
 pub mod rejoin;
 mod replicas;
 pub mod restore;
+pub mod scrub;
 pub mod seal;
 pub mod second_cluster;
 pub mod standby;

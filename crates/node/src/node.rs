@@ -24,6 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::background::Background;
 use crate::backup::ContinuousBackup;
 use crate::component_configs::{Components, RETRY_TIMEOUT, election_wait};
+use crate::damage::DamagedReplicas;
 use crate::data_dir::DataDir;
 use crate::files::Files;
 use crate::full_disk::recovery;
@@ -38,6 +39,7 @@ use crate::readiness::Readiness;
 use crate::rejoin::{self, DamageHealth};
 use crate::replicas::Replicas;
 use crate::restore::first_start;
+use crate::scrub::Scrubs;
 use crate::seal::KnownSeal;
 use crate::second_cluster::SecondCluster;
 use crate::storage_health::StorageHealth;
@@ -92,6 +94,8 @@ pub struct Node {
     pub storage_health: StorageHealth,
     /// The damage that this node and others have found in their data directories.
     pub damage_health: DamageHealth,
+    /// When its files were last verified.
+    pub scrubs: Scrubs,
     /// Whether the cluster accepts changes.
     pub seal: KnownSeal,
     /// Finds members that have lost their data, or belong to another cluster now.
@@ -193,7 +197,8 @@ impl Node {
         if member.among_others {
             machine.clock.wait_for_others();
         }
-        let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone());
+        let damaged = DamagedReplicas::of(&*files.store);
+        let partitions = setup.partitions(id, &catalog.borrow().spec, network.clone(), &damaged);
         let pending = stored_leases::restore(&data.leases_file(), partitions.worker_streams());
         let payload_limits = payload_limits::follow(&catalog, &partitions);
         let protocol = (components.worker_protocol)(&partitions, &payload_limits);
@@ -217,7 +222,7 @@ impl Node {
         partitions
             .task_queues()
             .set_transport((components.limiter_transport)(&router));
-        led.serve(partitions.clone());
+        led.serve(partitions.clone(), &files.store);
         network.probe_awaited(router.awaited_nodes());
         let upgrading = AbortOnDropHandle::new(tokio::spawn(finalization::run(
             catalog.clone(),
@@ -226,7 +231,7 @@ impl Node {
             machine.blocking,
         )));
 
-        let replicas = setup.replicas(id, &router, &files);
+        let replicas = setup.replicas(id, &router, &files, &damaged);
         replicas
             .reconcile(&*membership::placed(&mut catalog).await?)
             .await?;
@@ -261,8 +266,9 @@ impl Node {
             payload_limits,
             messages: MessageMemory::new(machine.memory.messages),
             machine: (*machine).clone(),
-            storage_health: StorageHealth::new(&files),
+            storage_health: StorageHealth::new(&files, damaged),
             damage_health: DamageHealth::default(),
+            scrubs: Scrubs::default(),
             files,
             leases_file: data.leases_file(),
             second_cluster: SecondCluster::default(),
@@ -393,10 +399,16 @@ impl Node {
 
 impl NodeSetup<'_> {
     /// Creates the set of partitions, without replicas.
-    fn partitions(&self, node: NodeId, spec: &ClusterSpec, network: Network) -> Partitions {
+    fn partitions(
+        &self,
+        node: NodeId,
+        spec: &ClusterSpec,
+        network: Network,
+        damaged: &DamagedReplicas,
+    ) -> Partitions {
         let machine = self.machine;
         tracing::debug!(memory = ?machine.memory, "divided the memory among caches and buffers");
-        let on_fault = machine.on_fault.clone();
+        let (on_fault, damaged) = (machine.on_fault.clone(), damaged.clone());
         Partitions::new(longhaul_partition::Setup {
             count: spec.partitions,
             node,
@@ -410,7 +422,12 @@ impl NodeSetup<'_> {
             randomness: machine.randomness.clone(),
             token_key: spec.token_key,
             on_fault: Arc::new(move |partition, cause| {
-                on_fault.raise(&format_args!("partition {partition}: {cause}"));
+                let cause = format!("partition {partition}: {cause}");
+                if longhaul_storage::says_damaged(&cause) {
+                    damaged.fail(partition, &cause);
+                } else {
+                    on_fault.raise(&cause);
+                }
             }),
         })
     }
@@ -435,7 +452,13 @@ impl NodeSetup<'_> {
         )
     }
 
-    fn replicas(&self, node: NodeId, router: &Router, files: &Files) -> Replicas {
+    fn replicas(
+        &self,
+        node: NodeId,
+        router: &Router,
+        files: &Files,
+        damaged: &DamagedReplicas,
+    ) -> Replicas {
         let partitions = router.partitions().clone();
         let space = self.machine.disk.space(&self.config.node.data_dir);
         Replicas {
@@ -447,6 +470,8 @@ impl NodeSetup<'_> {
             partitions,
             absent: Mutex::default(),
             diverged: Mutex::default(),
+            damaged: damaged.clone(),
+            on_fault: self.machine.on_fault.clone(),
         }
     }
 }

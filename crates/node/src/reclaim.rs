@@ -121,6 +121,8 @@ impl Reclaimer {
 
     /// Removes everything from the files that was purged before the call. Returns false if it has to be repeated.
     async fn erase(&self, within: Duration) -> bool {
+        // A damaged replica cannot be rewritten, and may be stopped.
+        let is_intact = self.files.store.damage().is_empty();
         let mut reached = Vec::new();
         for partition in self.partitions.all_hosted() {
             // A replica that has stopped is being removed, with its data.
@@ -154,7 +156,7 @@ impl Reclaimer {
             is_complete
         };
         let (logs, mut is_complete) = join(logs, rows).await;
-        is_complete &= logs.is_ok();
+        is_complete &= logs.is_ok() && is_intact;
         is_complete &= self.erase_old_keys().await;
         self.files.wal.scrub();
         while self.files.wal.is_scrubbing() {
@@ -185,7 +187,7 @@ impl Reclaimer {
             .run(move || store.erase_garbage(id))
             .await;
         if matches!(erased, Ok(false)) {
-            tracing::warn!(partition = %id, "cannot erase purged payloads; check the free disk space. The erasure will be retried");
+            tracing::warn!(partition = %id, "cannot erase purged payloads; check the free disk space and `longhaul cluster health`. The erasure will be retried");
         }
         erased.unwrap_or(false)
     }

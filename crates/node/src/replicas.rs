@@ -1,4 +1,4 @@
-//! Starts and removes this node's replicas as the catalog says.
+//! Starts and removes this node's replicas as the catalog says, and restarts those that were damaged.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,12 +8,14 @@ use longhaul_cluster::catalog::{Catalog, Plan};
 use longhaul_engine::tables::PartitionState;
 use longhaul_partition::{OutboxTransport, Partitions, ReplicaSetup, StartError};
 use longhaul_replication::{GroupId, NodeId, StartError as GroupStartError};
-use longhaul_storage::PartitionTables;
+use longhaul_storage::{PartitionTables, says_damaged};
 use longhaul_types::{PartitionId, PartitionMap};
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::damage::{DamagedReplicas, Rebuilds};
+use crate::fault::FaultHandler;
 use crate::files::Files;
 use crate::memory;
 
@@ -37,13 +39,22 @@ pub(crate) struct Replicas {
     pub(crate) absent: Mutex<BTreeSet<PartitionId>>,
     /// Partitions whose replica on this node has diverged.
     pub(crate) diverged: Mutex<BTreeSet<PartitionId>>,
+    pub(crate) damaged: DamagedReplicas,
+    pub(crate) on_fault: FaultHandler,
 }
 
 impl Replicas {
     /// Reconciles the replicas with the catalog, now and after every change. Returns when the catalog is closed.
     pub(crate) async fn follow(self, mut catalog: watch::Receiver<Arc<Catalog>>) {
         let mut splits = self.partitions.splits();
+        let (partitions, files) = (self.partitions.clone(), self.files.clone());
+        let mut rebuilds = Rebuilds::new(self.node, partitions, files, self.damaged.clone());
         loop {
+            if self.files.store.is_halted_by_damage() {
+                return self
+                    .on_fault
+                    .restart(&"a compaction has met a damaged file");
+            }
             splits.mark_unchanged();
             let newest = catalog.borrow_and_update().clone();
             let done = self.reconcile(&newest).await;
@@ -53,7 +64,10 @@ impl Replicas {
                     "could not start or remove a replica; retrying in 500 ms"
                 );
             }
+            rebuilds.update(&newest);
             tokio::select! {
+                () = self.damaged.changed() => {}
+                fetched = rebuilds.next() => rebuilds.finish(fetched).await,
                 changed = catalog.changed() => if changed.is_err() { return },
                 // A replica that is far behind may have made rows for a child that has moved away since.
                 _ = splits.changed() => self.absent.lock().retain(|id| !newest.plans[usize::from(id.0)].founders.contains(&self.node)),
@@ -75,16 +89,19 @@ impl Replicas {
             parent.prepare_split(&map);
         }
         for (partition, plan) in catalog.all_plans() {
+            let has_failed = self.stop_if_failed(partition).await;
             let here = self.partitions.hosted(partition).is_some();
             let done = match plan.holds(self.node) {
+                true if has_failed => Ok(()),
                 true if here || self.diverged.lock().contains(&partition) => Ok(()),
                 true if self.awaits_split(&map, partition, plan) => Ok(()),
                 true => self.start(catalog, &map, partition, plan).await,
                 false => self.remove(partition).await,
             };
-            if done.is_err() {
-                outcome = done;
-                failed += 1;
+            match done.as_ref().err().map(crate::error_text) {
+                None => {}
+                Some(cause) if says_damaged(&cause) => self.damaged.fail(partition, &cause),
+                Some(_) => (outcome, failed) = (done, failed + 1),
             }
         }
         let share = self.share_of_memory(catalog);
@@ -100,6 +117,19 @@ impl Replicas {
         outcome
     }
 
+    /// Stops a replica that has failed because of damage. Returns whether it has to stay stopped.
+    async fn stop_if_failed(&self, partition: PartitionId) -> bool {
+        if !self.damaged.has_failed(partition) {
+            return false;
+        }
+        self.partitions.retire(partition).await;
+        let is_damaged = self.files.store.damage().contains_key(&partition);
+        if !is_damaged {
+            self.damaged.allow_start(partition);
+        }
+        is_damaged
+    }
+
     /// Returns whether a replica here still has to apply the split that gives `child` its first rows. Until then the child must
     /// not begin empty, because these rows may be all that is left of its instances.
     fn awaits_split(&self, map: &PartitionMap, child: PartitionId, plan: &Plan) -> bool {
@@ -110,10 +140,16 @@ impl Replicas {
             return false;
         };
         let mut ancestors = std::iter::successors(map.parent(child), |id| map.parent(*id));
-        ancestors.any(|id| {
-            self.partitions
-                .hosted(id)
-                .is_some_and(|it| it.range().covers(range))
+        let lacks_rows = || {
+            !self
+                .files
+                .store
+                .partitions()
+                .is_ok_and(|it| it.contains(&child))
+        };
+        ancestors.any(|id| match self.partitions.hosted(id) {
+            Some(ancestor) => ancestor.range().covers(range),
+            None => self.damaged.has_failed(id) && lacks_rows(),
         })
     }
 

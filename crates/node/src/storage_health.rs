@@ -1,4 +1,4 @@
-//! Reports a full disk, and whether compaction and retention keep up with the writes of a node.
+//! Reports a full disk, damaged replicas, and whether compaction and retention keep up with the writes of a node.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::damage::DamagedReplicas;
 use crate::files::Files;
 use crate::findings::{FindingKind, finding};
 
@@ -35,15 +36,17 @@ pub struct StorageHealth {
     store: Weak<dyn Store>,
     wal: Weak<Wal>,
     last_retention: Arc<Mutex<Instant>>,
+    damaged: DamagedReplicas,
 }
 
 impl StorageHealth {
-    pub(crate) fn new(files: &Files) -> Self {
+    pub(crate) fn new(files: &Files, damaged: DamagedReplicas) -> Self {
         gauge!(LAST_RETENTION).set(unix_seconds());
         Self {
             store: Arc::downgrade(&files.store),
             wal: Arc::downgrade(&files.wal),
             last_retention: Arc::new(Mutex::new(Instant::now())),
+            damaged,
         }
     }
 
@@ -67,8 +70,11 @@ impl StorageHealth {
         }
         let store = self.store.upgrade();
         let stall = store.as_ref().and_then(|it| it.write_stall());
+        let damaged = store.as_deref().map(|it| self.damaged.findings(it));
         let debt_bytes = store.map_or(0, |it| compaction_debt(&*it));
-        judge(stall, debt_bytes, self.last_retention.lock().elapsed())
+        let mut findings = judge(stall, debt_bytes, self.last_retention.lock().elapsed());
+        findings.extend(damaged.into_iter().flatten());
+        findings
     }
 
     pub(crate) fn refresh_gauges(&self, partitions: &Partitions) {

@@ -220,6 +220,12 @@ const SECTIONS: &[(&str, &[Metric])] = &[
             "Failed attempts to start or remove a replica on this node. The node retries automatically."),
         gauge("longhaul_replicas_diverged", &[],
             "Replicas on this node that are kept offline because their state diverged from the majority."),
+        gauge("longhaul_replica_damaged", &["partition", "file"],
+            "1 while this node's replica of the partition has a damaged file. `file` is empty until the node has found it."),
+        counter("longhaul_replicas_rebuilt_total", &[],
+            "Damaged replicas on this node that were replaced with a copy of an intact one."),
+        gauge("longhaul_last_scrub_timestamp_seconds", &[],
+            "Unix time when this node last finished verifying all of its files, or 0 if it never has."),
     ]),
     ("Cluster", &[
         gauge("longhaul_cluster_nodes_down", &[],

@@ -37,6 +37,7 @@ fn report(free_percent: u64, ahead_ms: i64) -> Report {
             findings: Vec::new(),
             schedule_findings: Vec::new(),
             last_backup_ms: 0,
+            last_scrub_ms: 0,
             relays: BTreeMap::new(),
         },
         ahead_ms,

@@ -41,7 +41,15 @@ pub(super) fn health(report: &wire::HealthReport) -> Value {
             "advice": finding.advice,
         })
     });
-    json!({ "healthy": cluster::is_healthy(report), "findings": findings.collect::<Value>() })
+    let scrubs = report.conditions.iter().map(|it| {
+        let completed_ms = Some(it.last_scrub_ms).filter(|ms| *ms > 0);
+        json!({ "node": it.node, "completed_ms": completed_ms })
+    });
+    json!({
+        "healthy": cluster::is_healthy(report),
+        "findings": findings.collect::<Value>(),
+        "scrubs": scrubs.collect::<Value>(),
+    })
 }
 
 /// `longhaul node get`.

@@ -45,11 +45,10 @@ fn reasons_against(cluster: &wire::Cluster, node: u64) -> Vec<String> {
         let mut nodes = cluster.nodes.iter();
         nodes.any(|it| it.id == id && it.contact.is_some_and(|contact| contact.up))
     };
-    let has_majority = |voters: &[u64], behind: &[wire::Behind]| {
-        let is_behind = |id: u64| behind.iter().any(|it| it.node == id);
+    let has_majority = |voters: &[u64], unfit: &[u64]| {
         let left = voters
             .iter()
-            .filter(|&&it| it != node && is_up(it) && !is_behind(it));
+            .filter(|&&it| it != node && is_up(it) && !unfit.contains(&it));
         left.count() > voters.len() / 2
     };
     let mut reasons = Vec::new();
@@ -66,8 +65,18 @@ fn reasons_against(cluster: &wire::Cluster, node: u64) -> Vec<String> {
     if let Some(partitions) = numbers(cluster, stops) {
         reasons.push(format!("no majority would remain for {partitions}"));
     }
+    let needs_damaged = |it: &wire::Partition| {
+        has_majority(&it.voters, &[]) && !has_majority(&it.voters, &it.damaged)
+    };
+    if let Some(partitions) = numbers(cluster, needs_damaged) {
+        reasons.push(format!(
+            "another node has a damaged replica of {partitions}"
+        ));
+    }
     let waits = |it: &wire::Partition| {
-        has_majority(&it.voters, &[]) && !has_majority(&it.voters, &it.behind)
+        let behind = it.behind.iter().map(|behind| behind.node);
+        let unfit = Vec::from_iter(behind.chain(it.damaged.iter().copied()));
+        has_majority(&it.voters, &it.damaged) && !has_majority(&it.voters, &unfit)
     };
     if let Some(partitions) = numbers(cluster, waits) {
         reasons.push(format!(

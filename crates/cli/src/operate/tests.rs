@@ -239,6 +239,12 @@ async fn a_restart_is_safe_while_majorities_remain() {
     let expected =
         "n3 must not be restarted now: another node is still catching up with partition 0\n";
     assert_eq!((ended.code(), &*ended.results), (10, expected));
+
+    cluster.change(|it| (it.partitions[0].behind, it.partitions[0].damaged) = (vec![], vec![2]));
+    let ended = against(&cluster, &words).await;
+    let expected =
+        "n3 must not be restarted now: another node has a damaged replica of partition 0\n";
+    assert_eq!((ended.code(), &*ended.results), (10, expected));
 }
 
 #[tokio::test]

@@ -18,6 +18,7 @@ pub(crate) fn groups_message<'a>(
         leader: group.leader.0,
         voters: ids(&group.voters),
         changing: group.changing,
+        damaged: ids(&group.damaged),
         bytes: group.bytes,
         commands_per_second: group.commands_per_second,
         learners: group.learners.iter().map(learner_message).collect(),
@@ -32,7 +33,7 @@ pub(crate) fn groups_message<'a>(
     });
     proto::Groups {
         groups: groups.collect(),
-        node: None,
+        ..proto::Groups::default()
     }
 }
 
@@ -71,6 +72,7 @@ pub(crate) fn groups(message: proto::Groups) -> Result<Vec<(PartitionId, Group)>
         let seen = Group {
             leader: NodeId(group.leader),
             voters: nodes(group.voters),
+            damaged: nodes(group.damaged),
             changing: group.changing,
             bytes: group.bytes,
             commands_per_second: group.commands_per_second,

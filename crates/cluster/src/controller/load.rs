@@ -108,7 +108,7 @@ impl Pass<'_> {
                         plan.voters.contains(node)
                             && self.is_steady(**node)
                             && !self.is_unfit(**node)
-                            && !self.observed.groups[&partition].behind.contains_key(node)
+                            && self.observed.groups[&partition].is_sound(**node)
                     };
                     plan.wanted
                         .iter()

@@ -23,7 +23,7 @@ pub enum Obstacle {
     Moving,
     /// It has no leader.
     NoLeader,
-    /// This node has one of its replicas, and is down or behind.
+    /// This node has one of its replicas, and is down, behind or damaged.
     NotCurrent(NodeId),
     /// This node has one of its replicas, and less free disk space than twice its size.
     NoRoom(NodeId),
@@ -57,7 +57,7 @@ pub fn obstacle(
             let is_up = matches!(observed.nodes.get(&node), Some(Contact::Up(_)));
             let disk = observed.reports.get(&node).and_then(|it| it.disk);
             let not_current =
-                (!is_up || group.behind.contains_key(&node)).then_some(Obstacle::NotCurrent(node));
+                (!is_up || !group.is_sound(node)).then_some(Obstacle::NotCurrent(node));
             not_current.or(disk
                 .filter(|it| it.free_bytes / 2 < group.bytes)
                 .map(|_| Obstacle::NoRoom(node)))

@@ -203,6 +203,7 @@ impl World {
                     changing: false,
                     learners: BTreeMap::new(),
                     behind: BTreeMap::new(),
+                    damaged: Vec::new(),
                 });
             }
         }
@@ -564,4 +565,32 @@ fn a_replica_that_is_behind_neither_votes_nor_leads() {
     assert!(!switches(next(&world)));
     world.groups.values_mut().for_each(|it| it.behind.clear());
     assert!(switches(next(&world)));
+}
+
+#[test]
+fn a_damaged_replica_does_not_get_the_leadership_back() {
+    let next = |world: &World| steps(&world.catalog, &world.observed(), &Config::default());
+    let mut world = settled(3);
+    let group = world.groups.get_mut(&PartitionId(0)).expect("begun");
+    let wanted = std::mem::replace(&mut group.leader, group.voters[1]);
+    assert_eq!(next(&world).len(), 1);
+    let group = world.groups.get_mut(&PartitionId(0)).expect("begun");
+    group.damaged.push(wanted);
+    assert_eq!(next(&world), []);
+}
+
+#[test]
+fn the_last_intact_replica_is_not_removed() {
+    let mut world = settled(3);
+    let (partition, voters) = (PartitionId(0), world.catalog.plans[0].voters.clone());
+    let change = Move {
+        add: None,
+        remove: Some(voters[2]),
+    };
+    world.catalog.plans[0].moving = Some((change, Phase::CatchingUp));
+    for (damaged, may_switch) in [(&voters[..1], true), (&voters[..2], false)] {
+        world.groups.get_mut(&partition).expect("begun").damaged = damaged.to_vec();
+        let next = steps(&world.catalog, &world.observed(), &Config::default());
+        assert_eq!(next.contains(&switch(partition, None)), may_switch);
+    }
 }

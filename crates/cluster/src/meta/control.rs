@@ -119,6 +119,7 @@ impl Inner {
                     .map(|catalog| codec::report_message(self.hosting.report(&catalog)));
                 answer::Kind::Groups(proto::Groups {
                     node,
+                    damaged: codec::numbers(&self.hosting.damaged()),
                     ..codec::groups_message(led)
                 })
             }

@@ -45,6 +45,14 @@ struct Memory {
     transfers: FailedTransfers,
 }
 
+/// What a node reports for a pass.
+struct Led {
+    groups: Vec<(PartitionId, Group)>,
+    report: Report,
+    /// The partitions whose replica on the node is damaged.
+    damaged: Vec<PartitionId>,
+}
+
 /// Runs passes while this node leads.
 pub(super) async fn run(inner: Arc<Inner>) {
     let mut leadership = inner.group.leadership();
@@ -185,11 +193,19 @@ impl Inner {
                 tracing::debug!(%node, reason, "a node did not report which groups it leads");
             })
             .ok()
-            .map(|(groups, report)| (groups, (node, report)))
+            .map(|led| (node, led))
         });
-        let (claims, reports): (Vec<_>, BTreeMap<_, _>) =
-            join_all(asked).await.into_iter().flatten().unzip();
-        let groups = undisputed(claims.into_iter().flatten());
+        let answers = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+        let mut groups = undisputed(answers.iter().flat_map(|(_, led)| led.groups.clone()));
+        let mut reports = BTreeMap::new();
+        for (node, led) in answers {
+            reports.insert(node, led.report);
+            for partition in led.damaged {
+                if let Some(group) = groups.get_mut(&partition) {
+                    group.damaged.push(node);
+                }
+            }
+        }
         self.groups.lock().clone_from(&groups);
         self.reports.lock().clone_from(&reports);
         Observed {
@@ -204,11 +220,7 @@ impl Inner {
     pub(super) async fn observe_new_leader(&self, partition: PartitionId, node: NodeId) {
         let reported = async {
             loop {
-                let mut led = self
-                    .led_by(node)
-                    .await
-                    .into_iter()
-                    .flat_map(|(groups, _)| groups);
+                let mut led = self.led_by(node).await.into_iter().flat_map(|it| it.groups);
                 match led.find(|(it, _)| *it == partition) {
                     Some((_, group)) => return group,
                     None => time::sleep(NEW_LEADER_INTERVAL).await,
@@ -220,15 +232,16 @@ impl Inner {
         }
     }
 
-    async fn led_by(&self, node: NodeId) -> Result<(Vec<(PartitionId, Group)>, Report), String> {
+    async fn led_by(&self, node: NodeId) -> Result<Led, String> {
         let asked = self.ask_node(node, Kind::Led(proto::Nothing {}), REPORT_TIMEOUT);
         match asked.await? {
-            answer::Kind::Groups(groups) => {
-                let report = groups.node.map(codec::report).unwrap_or_default();
-                Ok((
-                    codec::groups(groups).map_err(|fault| fault.to_string())?,
-                    report,
-                ))
+            answer::Kind::Groups(mut groups) => {
+                let damaged = codec::partitions(std::mem::take(&mut groups.damaged));
+                Ok(Led {
+                    report: groups.node.map(codec::report).unwrap_or_default(),
+                    damaged: damaged.map_err(|fault| fault.to_string())?,
+                    groups: codec::groups(groups).map_err(|fault| fault.to_string())?,
+                })
             }
             other => Err(format!("{other:?}")),
         }

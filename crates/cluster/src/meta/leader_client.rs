@@ -262,8 +262,8 @@ fn strange(response: &answer::Kind) -> String {
 
 fn status_of(message: proto::Status) -> Result<MetaStatus, DecodeFault> {
     let groups = proto::Groups {
-        node: None,
         groups: message.groups,
+        ..proto::Groups::default()
     };
     Ok(MetaStatus {
         leader: message.leader.map(NodeId),

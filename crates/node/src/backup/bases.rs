@@ -65,13 +65,12 @@ impl BaseUploader {
                     && !progress.needs_renewal(requested, now)
                     && !progress.needs_base(now, self.shared.settings.keep)
                 {
+                    self.update(id, &progress, |it| it.base_failure = None);
                     continue;
                 }
                 match self.renew(id, &progress).await {
                     Ok(()) => was_awaited |= is_repair || !progress.mark.is_restorable(),
-                    Err(error) => {
-                        tracing::debug!(partition = %id, %error, "could not upload a base")
-                    }
+                    Err(error) => self.note_failure(id, &progress, crate::error_text(&error)),
                 }
             }
             if was_awaited {
@@ -79,6 +78,17 @@ impl BaseUploader {
                 drop(ContinuousBackup(self.shared.clone()).upload_now().await);
             }
         }
+    }
+
+    /// Records that a base has failed. Only the first failure in a row is a warning, because the next attempt follows soon.
+    fn note_failure(&self, id: PartitionId, progress: &Progress, error: String) {
+        let since = progress.base_failure.as_ref().map(|(since, _)| *since);
+        match since {
+            None => tracing::warn!(partition = %id, error, "could not upload a base; retrying"),
+            Some(_) => tracing::debug!(partition = %id, error, "could not upload a base"),
+        }
+        let failure = (since.unwrap_or_else(Instant::now), error);
+        self.update(id, progress, |it| it.base_failure = Some(failure));
     }
 
     /// Returns whether the checker lacks a base of the partition, although it could have seen the last one.
@@ -110,7 +120,7 @@ impl BaseUploader {
         self.shared.exchange.lock().unsent.has_new_base = true;
         self.update(id, progress, |now| {
             now.mark.log_bytes = now.mark.log_bytes.saturating_sub(progress.mark.log_bytes);
-            now.base_checked = Some(Instant::now());
+            (now.base_checked, now.base_failure) = (Some(Instant::now()), None);
             (now.base_uploaded, now.repairs) = (Instant::now(), now.repairs + 1);
             now.mark.base = Some(BaseMark {
                 index: base.index,

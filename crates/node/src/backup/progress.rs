@@ -32,6 +32,8 @@ pub(super) struct Progress {
     pub(super) base_uploaded: Instant,
     /// The number of its bases since the checker last had a whole one.
     pub(super) repairs: u32,
+    /// Since when its bases have failed, and the last error.
+    pub(super) base_failure: Option<(Instant, String)>,
     /// The number of the seal with which the uploaded log ends.
     pub(super) seal: Option<u64>,
 }
@@ -59,6 +61,7 @@ impl Progress {
             base_checked: None,
             base_uploaded: Instant::now(),
             repairs: 0,
+            base_failure: None,
             seal: None,
         }
     }
@@ -96,6 +99,16 @@ impl Progress {
         })
     }
 
+    /// Returns whether bases have failed for longer than `late`, or the last one should have been replaced long ago.
+    pub(super) fn is_base_overdue(&self, now: Millis, keep: Duration, late: Duration) -> bool {
+        let age = self.mark.base.map(|it| now.since(Millis(it.time_ms)));
+        let is_old = age.is_some_and(|age| age > keep / 2 + late.max(keep / 4));
+        match &self.base_failure {
+            Some((since, _)) => since.elapsed() > late,
+            None => is_old && self.base_uploaded.elapsed() > late,
+        }
+    }
+
     /// Returns whether a new base is due because the checker lacked one at `checked_at`. The checker needs time to see the last one, and
     /// the pause doubles in case that none arrives whole.
     pub(super) fn needs_repair(&self, checked_at: Instant, interval: Duration) -> bool {
@@ -123,6 +136,28 @@ mod tests {
     use super::*;
 
     const INTERVAL: Duration = Duration::from_secs(5);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_base_is_overdue_if_it_keeps_failing_or_the_last_one_is_too_old() {
+        let mark = UploadMark {
+            base: Some(BaseMark {
+                index: 1,
+                time_ms: 0,
+                bytes: 1,
+            }),
+            ..UploadMark::default()
+        };
+        let (mut progress, keep) = (Progress::new(1, mark), Duration::from_secs(1_000));
+        let overdue = |it: &Progress| {
+            [700_000, 800_000].map(|now| it.is_base_overdue(Millis(now), keep, INTERVAL))
+        };
+        assert_eq!(overdue(&progress), [false; 2], "a new leader needs time");
+        tokio::time::advance(INTERVAL * 2).await;
+        assert_eq!(overdue(&progress), [false, true]);
+        progress.base_failure = Some((Instant::now(), "unreadable".to_owned()));
+        tokio::time::advance(INTERVAL * 2).await;
+        assert_eq!(overdue(&progress), [true; 2]);
+    }
 
     fn upload(progress: &mut Progress, entries: usize, bytes: usize) {
         let slice = Slice {

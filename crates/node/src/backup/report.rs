@@ -154,6 +154,26 @@ fn past_gap(shared: &Shared) -> Option<Finding> {
     ))
 }
 
+/// Returns the finding about the first partition that this node leads and whose base is overdue.
+fn overdue_base(shared: &Shared) -> Option<Finding> {
+    let (now, late) = (shared.now(), shared.settings.interval * BEHIND_INTERVALS);
+    let all = shared.progress.lock();
+    let (id, progress) = all
+        .iter()
+        .find(|(_, it)| it.is_base_overdue(now, shared.settings.keep, late))?;
+    let error = progress.base_failure.as_ref();
+    Some(finding(
+        Severity::Warning,
+        FindingKind::BackupBaseOverdue,
+        phrase!(
+            "a new base of partition {id} is overdue{error}",
+            id = id.0,
+            error = error.map(|(_, error)| Phrase::from(": ") + Phrase::quote(error)),
+        ),
+        "fix any damaged replica or other backup problem first; if there is none, raise cluster.snapshot_rate",
+    ))
+}
+
 /// Returns the safe time, or zero.
 fn safe_time(shared: &Shared) -> Millis {
     shared.exchange.lock().safe_time()
@@ -209,6 +229,7 @@ impl ContinuousBackup {
         let shared = &*self.0;
         let (url, mut found) = (Phrase::name(&shared.url), damage(shared));
         found.extend(past_gap(shared));
+        found.extend(overdue_base(shared));
         if let Some(error) = shared.forbidden_deletion.lock().as_ref().map(Phrase::quote) {
             found.push(finding(
                 Severity::Note,

@@ -3,6 +3,7 @@
 mod access;
 mod api;
 mod certificates;
+mod damage;
 mod hubs;
 mod leases;
 mod monitoring;

@@ -15,14 +15,14 @@ use crate::node::operating::{on, start_orchestration, text, typed};
 use crate::node::support::{channel, connect_to, findings, new_dir, start, until};
 
 /// The directories and addresses of three nodes.
-struct Machines {
-    dirs: [TempDir; 3],
+pub(crate) struct Machines {
+    pub(crate) dirs: [TempDir; 3],
     peers: Vec<Peer>,
 }
 
 impl Machines {
     /// Each test has a network of its own on the loopback device, so that no other test takes its ports.
-    fn new(network: u8) -> Self {
+    pub(crate) fn new(network: u8) -> Self {
         let free = std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, 37, network, 1), 0));
         let port = free
             .and_then(|it| it.local_addr())
@@ -60,7 +60,7 @@ impl Machines {
         .await
     }
 
-    async fn start(&self, nodes: &[usize]) -> Vec<Server> {
+    pub(crate) async fn start(&self, nodes: &[usize]) -> Vec<Server> {
         let started = join_all(nodes.iter().map(|node| self.try_start(*node))).await;
         started
             .into_iter()

@@ -1,0 +1,114 @@
+//! Tests of nodes with damaged files.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::path::PathBuf;
+
+use futures::future::join_all;
+use longhaul_client::{Client, Detail};
+use longhaul_proto::admin::v1::GetClusterRequest;
+use longhaul_proto::admin::v1::admin_client::AdminClient;
+use longhaul_proto::sidecar::CreateInstanceRequest;
+use longhaul_server::server::Server;
+use tempfile::TempDir;
+
+use crate::node::operating::on;
+use crate::node::restoring::Machines;
+use crate::node::support::{channel, connect_to, findings, until};
+
+const ORDERS: usize = 40;
+
+/// Returns an input that is large enough for a blob file, and does not compress much.
+fn input(order: usize) -> String {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    String::from_iter((0..1_000).map(|word| format!("{:016x}", hasher.hash_one((order, word)))))
+}
+
+async fn start_order(client: &Client, order: usize) {
+    let request = CreateInstanceRequest {
+        instance_id: format!("order-{order}"),
+        name: "Order".to_owned(),
+        input: Some(input(order)),
+        ..CreateInstanceRequest::default()
+    };
+    client.start(request).await.expect("started");
+}
+
+async fn fill(node: &Server) {
+    let client = connect_to(node, "default").await;
+    for order in 0..ORDERS {
+        start_order(&client, order).await;
+    }
+}
+
+/// Reads all orders once. Returns those that cannot be read or are missing, and checks the others.
+async fn unreadable(node: &Server) -> Vec<usize> {
+    let (client, mut failed) = (connect_to(node, "default").await, Vec::new());
+    for order in 0..ORDERS {
+        match client
+            .get(&format!("order-{order}"), Detail::Payloads)
+            .await
+        {
+            Ok(Some(state)) => assert_eq!(state.input, Some(input(order))),
+            Ok(None) | Err(_) => failed.push(order),
+        }
+    }
+    failed
+}
+
+/// Flips a bit in the largest blob file of a stopped node, and returns that file.
+fn flip_bit(dir: &TempDir) -> PathBuf {
+    let files = std::fs::read_dir(dir.path().join("data/state")).expect("listed");
+    let paths = files.map(|file| file.expect("listed").path());
+    let blobs = paths.filter(|path| path.extension().is_some_and(|it| it == "blob"));
+    let largest = blobs.max_by_key(|path| path.metadata().expect("exists").len());
+    let path = largest.expect("a blob file");
+    let mut content = std::fs::read(&path).expect("read");
+    let middle = content.len() / 2;
+    content[middle] ^= 1;
+    std::fs::write(&path, content).expect("written");
+    path
+}
+
+async fn wait_until_available(node: &Server) {
+    assert_eq!(on(node, &["cluster", "wait", "--timeout=120s"]).await, 0);
+}
+
+/// Makes the first node lead all partitions.
+async fn lead_all(nodes: &[Server]) {
+    wait_until_available(&nodes[0]).await;
+    for name in ["n2", "n3"] {
+        assert_eq!(on(&nodes[0], &["node", "drain", name]).await, 0);
+    }
+    until(async || {
+        let mut admin = AdminClient::new(channel(&nodes[0]).await);
+        let cluster = admin.get_cluster(GetClusterRequest {}).await.ok()?;
+        let cluster = cluster.into_inner();
+        let first = cluster.nodes.iter().find(|it| it.name == "n1")?;
+        (first.partitions_led == cluster.partition_count).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_with_a_flipped_bit_is_rebuilt_and_no_read_fails() {
+    let machines = Machines::new(11);
+    let mut nodes = machines.start(&[0, 1, 2]).await;
+    wait_until_available(&nodes[0]).await;
+    fill(&nodes[0]).await;
+    nodes.remove(0).stop().await;
+    let damaged = flip_bit(&machines.dirs[0]);
+
+    nodes.insert(0, machines.start(&[0]).await.remove(0));
+    lead_all(&nodes).await;
+    assert_eq!(unreadable(&nodes[1]).await, [0; 0]);
+    until(async || (!damaged.exists()).then_some(())).await;
+    wait_until_available(&nodes[0]).await;
+
+    // The rebuilt replica has all instances, and is needed for a majority.
+    lead_all(&nodes).await;
+    nodes.remove(2).stop().await;
+    assert_eq!(unreadable(&nodes[0]).await, [0; 0]);
+    start_order(&connect_to(&nodes[0], "default").await, ORDERS).await;
+    assert_eq!(findings(&nodes[0], "replica-damaged").await, [""; 0]);
+    join_all(nodes.into_iter().map(Server::stop)).await;
+}
