@@ -123,14 +123,21 @@ pub(crate) fn is_for_other_half(state: &PartitionState, target: &InstanceKey) ->
 /// found them in its own state: the leader of the other half finds them again.
 #[must_use]
 pub fn range_of(command: &Command) -> Option<HashRange> {
+    match command {
+        Command::Once { command, .. } | Command::By { command, .. } => range_of(command),
+        Command::Purge { targets } => targets
+            .iter()
+            .map(|it| it.key.hashed())
+            .reduce(HashRange::and),
+        command => key_of(command).map(InstanceKey::hashed),
+    }
+}
+
+/// Returns the instance or entity of a command that is addressed to a single one.
+#[must_use]
+pub fn key_of(command: &Command) -> Option<&InstanceKey> {
     let key = match command {
-        Command::Once { command, .. } | Command::By { command, .. } => return range_of(command),
-        Command::Purge { targets } => {
-            return targets
-                .iter()
-                .map(|it| it.key.hashed())
-                .reduce(HashRange::and);
-        }
+        Command::Once { command, .. } | Command::By { command, .. } => return key_of(command),
         Command::CreateInstance(create) => &create.key,
         Command::CompleteTurn(turn) => &turn.key,
         Command::CompleteBatch(batch) => &batch.key,
@@ -149,7 +156,8 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::Cancel { key, .. }
         | Command::ForceTerminate { key, .. }
         | Command::SignalEntity { key, .. } => key,
-        Command::Remove { .. }
+        Command::Purge { .. }
+        | Command::Remove { .. }
         | Command::ReleaseOperations(_)
         | Command::ExpireEntities(_)
         | Command::FireTimers(_)
@@ -165,5 +173,5 @@ pub fn range_of(command: &Command) -> Option<HashRange> {
         | Command::Route(_)
         | Command::Split { .. } => return None,
     };
-    Some(key.hashed())
+    Some(key)
 }

@@ -211,7 +211,9 @@ impl Frozen {
             let followed = match (leader, &report, &replaced) {
                 (Some(leader), Some(report), Some(_)) => {
                     let report = (report, shared.waiting_limits());
-                    leader.follow_checkpoint(tables, report, shared.now(), &mut notifications)
+                    tables.skipping_damage(|tables| {
+                        leader.follow_checkpoint(tables, report, shared.now(), &mut notifications)
+                    })
                 }
                 _ => Ok(()),
             };

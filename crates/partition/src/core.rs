@@ -208,8 +208,8 @@ impl Shared {
         }
     }
 
-    /// Creates the state of a leader, and reads the first page of its work. A small partition is so never seen without it. The
-    /// partition must be [prepared](crate::preparation).
+    /// Creates the state of a leader, and reads the first page of its work, except for damaged records. A small partition is so never
+    /// seen without it. The partition must be [prepared](crate::preparation).
     pub(crate) fn begin_leadership(
         &self,
         core: &mut Core,
@@ -250,9 +250,11 @@ impl Shared {
         let leader = core.leader.insert(leader);
         leader.define(self.node.task_queues.all(), notifications);
         let page = self.node.config.rebuild_page;
-        leader.read_next_page(&mut core.tables, page, self.now(), notifications)?;
-        notifications.reading = true;
-        leader.end_access(&mut core.tables, || self.now(), notifications)
+        core.tables.skipping_damage(|tables| {
+            leader.read_next_page(tables, page, self.now(), notifications)?;
+            notifications.reading = true;
+            leader.end_access(tables, || self.now(), notifications)
+        })
     }
 
     pub(crate) fn limit_waiting_work(&self, bytes_max: usize) {
@@ -401,6 +403,17 @@ impl Shared {
         })
     }
 
+    /// Does the same as [`Shared::with_leader`], but [skips damaged records](PartitionTables::skipping_damage), so that they do not
+    /// keep the leader from the other work. The next leader finds theirs again.
+    pub(crate) fn find_work<R>(
+        &self,
+        act: impl FnOnce(&mut Leader, &mut PartitionTables, &mut Notifications) -> Result<R, TableFault>,
+    ) -> Option<R> {
+        self.with_leader(|leader, tables, notifications| {
+            tables.skipping_damage(|tables| act(leader, tables, notifications))
+        })
+    }
+
     /// Runs `act` on the leader's state and the tables. Returns `None` if this replica does not lead.
     ///
     /// Errors of the storage are reported, and return `None`, too, because the replica is about to stop.
@@ -415,8 +428,8 @@ impl Shared {
             let leader = leader.as_mut()?;
             let result = act(leader, tables, &mut notifications);
             result.and_then(|value| {
-                leader
-                    .end_access(tables, || self.now(), &mut notifications)
+                tables
+                    .skipping_damage(|it| leader.end_access(it, || self.now(), &mut notifications))
                     .map(|()| value)
             })
         };

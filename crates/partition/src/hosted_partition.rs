@@ -60,7 +60,7 @@ impl HostedPartition for Partition {
             has_worker: &has_worker,
         };
         let mut nonce = || fresh_number(&*self.shared.node.randomness);
-        let claimed = self.shared.with_leader(|leader, tables, _| {
+        let claimed = self.shared.find_work(|leader, tables, _| {
             if tables.partition().seal != Seal::Open || leader.is_superseded() {
                 return Ok(Served::default());
             }

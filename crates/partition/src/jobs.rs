@@ -176,7 +176,7 @@ async fn read_waiting_work(shared: Arc<Shared>, wanted: Arc<Notify>) {
         loop {
             tokio::time::sleep(PAGE_PAUSE).await;
             let step = (shared.node.config.rebuild_page, shared.now());
-            let next = shared.with_leader(|leader, tables, notifications| {
+            let next = shared.find_work(|leader, tables, notifications| {
                 leader.read_on(tables, step, notifications)
             });
             match next.flatten() {
@@ -192,7 +192,7 @@ async fn read_waiting_work(shared: Arc<Shared>, wanted: Arc<Notify>) {
 async fn run_timers(shared: Arc<Shared>, queue: Arc<CommandQueue>, changed: Arc<Notify>) {
     loop {
         let now = shared.now();
-        let due = shared.with_leader(|leader, tables, notifications| {
+        let due = shared.find_work(|leader, tables, notifications| {
             let due = leader.take_due(tables, now, TIMERS_PER_COMMAND_MAX, notifications)?;
             notifications.timers = false;
             Ok((due, leader.idle(now)))

@@ -217,8 +217,8 @@ impl Machine for PartitionMachine {
                 leader.dispatcher.entry_ended(batch.number);
             }
             if let Some(leader) = leader {
-                leader
-                    .end_access(tables, || batch.now, &mut notifications)
+                tables
+                    .skipping_damage(|it| leader.end_access(it, || batch.now, &mut notifications))
                     .map_err(MachineFault::new)?;
                 leader.count_memory();
             }

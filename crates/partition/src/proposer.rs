@@ -128,6 +128,17 @@ pub(crate) async fn run(
     }
 }
 
+/// Rejects a command for a damaged instance or entity, because applying it would stop this replica.
+fn check_readable(tables: &mut PartitionTables, command: &Command) -> Result<(), ProposeError> {
+    let key = longhaul_engine::split::key_of(command).filter(|_| tables.rows().is_damaged());
+    match key.is_some_and(|key| tables.instance(key).is_err() || tables.entity(key).is_err()) {
+        true => Err(ProposeError::NotApplied(
+            "the instance's stored data is damaged; see `longhaul cluster health`",
+        )),
+        false => Ok(()),
+    }
+}
+
 impl Proposer {
     /// Moves commands from the queue to the open entry, and offers their early turns.
     fn admit(&mut self, now: Instant) {
@@ -155,7 +166,8 @@ impl Proposer {
             leader: Some(leader),
             ..
         } = &mut *core
-            && let Err(fault) = leader.end_access(tables, || shared.now(), &mut notifications)
+            && let Err(fault) = tables
+                .skipping_damage(|it| leader.end_access(it, || shared.now(), &mut notifications))
         {
             shared.report(fault);
         }
@@ -194,6 +206,7 @@ impl Proposer {
         if let Some(reason) = tables.partition().seal.rejection(command) {
             return Err(ProposeError::NotApplied(reason));
         }
+        check_readable(tables, command)?;
         let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
         let before = in_flight.chain(&self.open.commands);
         waiting_limit::admit(

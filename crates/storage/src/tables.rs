@@ -54,6 +54,7 @@ pub use reading::Reading;
 pub use running::Running;
 pub use waiting::Unindexed;
 
+use crate::damage::says_damaged;
 use crate::division::{ChangeLog, Whole};
 use crate::fault::fault;
 use crate::keys;
@@ -106,6 +107,8 @@ pub struct PartitionTables {
     absent: Option<InstanceKey>,
     /// The first error of a read whose caller could not return it. The next checkpoint fails with it.
     unread: Option<TableFault>,
+    /// See [`PartitionTables::skipping_damage`].
+    skips_damage: bool,
 }
 
 /// Number and size of the records in memory.
@@ -187,6 +190,7 @@ impl PartitionTables {
             checkpointing: false,
             absent: None,
             unread: None,
+            skips_damage: false,
         })
     }
 
@@ -292,6 +296,15 @@ impl PartitionTables {
         }
     }
 
+    /// Runs `read`, to which damaged records look absent. So a leader passes over them when it looks for work. Must not be used
+    /// to apply commands, or for reads whose result goes into a command or to a client.
+    pub fn skipping_damage<R>(&mut self, read: impl FnOnce(&mut Self) -> R) -> R {
+        let before = std::mem::replace(&mut self.skips_damage, true);
+        let result = read(self);
+        self.skips_damage = before;
+        result
+    }
+
     /// Finds a record in memory, or reads it into memory.
     fn locate(&mut self, key: &InstanceKey) -> Result<Option<CacheSlot>, TableFault> {
         let known = self.record_cache.find_again(key);
@@ -313,7 +326,10 @@ impl PartitionTables {
     }
 
     fn record(&mut self, key: &InstanceKey) -> Result<Option<&Record>, TableFault> {
-        let slot_id = self.locate(key)?;
+        let slot_id = match self.locate(key) {
+            Err(fault) if self.skips_damage && says_damaged(&fault.reason) => None,
+            located => located?,
+        };
         Ok(slot_id.and_then(|slot_id| self.record_cache.get(slot_id)))
     }
 

@@ -109,8 +109,14 @@ impl Diagnostics {
         &self,
         read: impl FnOnce(&Leader, &mut PartitionTables) -> Result<R, TableFault>,
     ) -> Option<R> {
-        self.shared
-            .with_leader(|leader, tables, _| read(leader, tables))
+        let found = self
+            .shared
+            .with_leader(|leader, tables, _| match read(leader, tables) {
+                // A read that has changed nothing need not stop the replica.
+                Err(fault) if longhaul_storage::says_damaged(&fault.reason) => Ok(None),
+                found => found.map(Some),
+            });
+        found.flatten()
     }
 
     /// Calls `read` with the dispatcher and the numbers of the limiters of one hub or of all, as of `now`.
@@ -132,6 +138,6 @@ impl Diagnostics {
         scan: impl FnOnce(&mut LeaderView<'_>, &mut PartitionTables) -> Result<R, TableFault>,
     ) -> Option<R> {
         self.shared
-            .with_leader(|leader, tables, _| scan(&mut leader.attention_view(), tables))
+            .find_work(|leader, tables, _| scan(&mut leader.attention_view(), tables))
     }
 }

@@ -16,7 +16,7 @@ impl Partition {
     /// [`ReadError::NotLeader`].
     pub fn lend_slot(&self, key: &InstanceKey) -> Result<(), ReadError> {
         let now = self.shared.now();
-        let lent = self.shared.with_leader(|leader, tables, notifications| {
+        let lent = self.shared.find_work(|leader, tables, notifications| {
             leader.dispatcher.time_is(now.at);
             // It may wait only on disk.
             leader.offer_stored(tables, Item::Turn(key.clone()), now)?;

@@ -47,7 +47,7 @@ impl TaskQueueJob {
                     .as_ref()
                     .is_some_and(|it| it.has_native(hub, kind, class))
             };
-            let tended = shared.with_leader(|leader, tables, notifications| {
+            let tended = shared.find_work(|leader, tables, notifications| {
                 leader.define(shared.node.task_queues.all(), notifications);
                 leader.find_holders(tables)?;
                 leader.dispatcher.tend_task_queues(

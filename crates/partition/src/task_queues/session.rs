@@ -143,7 +143,7 @@ impl SessionJob<'_> {
         let (shared, mut left) = (self.shared, VecDeque::from(vacancies));
         while !left.is_empty() {
             let now = shared.now();
-            shared.with_leader(|leader, tables, _| {
+            shared.find_work(|leader, tables, _| {
                 leader.dispatcher.time_is(now.at);
                 Pager::new(&mut leader.dispatcher, tables, now)
                     .follow_vacancies(self.hub, &mut left)
@@ -156,7 +156,7 @@ impl SessionJob<'_> {
     fn open(&self, limiter: u64) -> Option<Report> {
         let range = *self.shared.range.read();
         let now = self.shared.now();
-        self.shared.with_leader(|leader, tables, _| {
+        self.shared.find_work(|leader, tables, _| {
             Pager::new(&mut leader.dispatcher, tables, now).publish_crowded();
             leader.last_session += 1;
             let id = SessionId {

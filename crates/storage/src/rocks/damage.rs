@@ -67,6 +67,10 @@ impl Marks {
         self.notify.get_or_init(|| notify);
     }
 
+    pub(super) fn has(&self, family: &str) -> bool {
+        self.all.lock().contains_key(family)
+    }
+
     pub(super) fn get(&self, family: &str) -> Option<Damage> {
         self.all.lock().get(family).cloned()
     }

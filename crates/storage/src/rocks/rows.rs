@@ -134,6 +134,6 @@ impl Rows for RocksRows {
     }
 
     fn is_damaged(&self) -> bool {
-        self.database.marks.get(&self.family).is_some()
+        self.database.marks.has(&self.family)
     }
 }
