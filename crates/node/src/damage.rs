@@ -10,8 +10,10 @@ mod rebuilds;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use longhaul_cluster::catalog::Catalog;
 use longhaul_http_types::{Phrase, phrase};
 use longhaul_proto::admin::v1::{Finding, Severity};
+use longhaul_storage::salvage::Lost;
 use longhaul_storage::{Damage, Store};
 use longhaul_types::PartitionId;
 use parking_lot::Mutex;
@@ -87,11 +89,27 @@ fn describe(partition: PartitionId, damage: &Damage, obstacle: Option<&String>) 
         Some(obstacle) => (
             Severity::Critical,
             phrase!(
-                "it cannot be rebuilt at the moment: {obstacle}; start any nodes that are down; if no replica is intact, see \
+                "it cannot be rebuilt at the moment: {obstacle}; start any nodes that are down; if no replica is intact, restore a \
+                 backup, or drop the damaged instances, which the node's log names; see \
                  https://github.com/longhaul/longhaul/blob/main/docs/operate/failures.md#if-no-replica-is-intact",
                 obstacle = Phrase::quote(obstacle),
             ),
         ),
     };
     finding(severity, FindingKind::ReplicaDamaged, what, advice)
+}
+
+/// Returns one text for each instance or entity that a replica has lost, and one for those that cannot be named.
+pub(crate) fn name_losses(partition: PartitionId, lost: &Lost, catalog: &Catalog) -> Vec<String> {
+    let named = lost.named.iter().map(|key| {
+        let id = key.id.as_str();
+        match catalog.hubs.list().find(|hub| hub.id == key.hub) {
+            Some(hub) => format!("{id:?} in task hub {}", hub.name),
+            None => format!("{id:?} in a deleted task hub"),
+        }
+    });
+    let unnamed = lost
+        .has_unnamed
+        .then(|| format!("any others in partition {partition} whose IDs cannot be read"));
+    named.chain(unnamed).collect()
 }

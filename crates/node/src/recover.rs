@@ -1,4 +1,4 @@
-//! Makes a new cluster of what the last nodes of one hold, after a majority has lost its data.
+//! Makes a new cluster of what the last nodes of one hold, after a majority has lost its data or all replicas are damaged.
 //!
 //! ```text
 //! data directories ─► the most advanced replica of each partition, with its whole log ─► a consistent cut, or a repair
@@ -24,6 +24,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use self::survivor::Survivor;
 use crate::backup::hubs;
+use crate::damage::name_losses;
 use crate::data_dir::{self, BEFORE_RECOVERY, DataDir, Restoring, Scratch, hex};
 use crate::formats::Formats;
 use crate::machine::Machine;
@@ -44,6 +45,8 @@ pub struct Losses {
     pub incomplete: Vec<PartitionId>,
     /// The number of entries that depend on missing ones and are left out, with the time of the oldest.
     pub left_out: Option<(usize, Millis)>,
+    /// The instances and entities that are left out, because their rows are damaged.
+    pub damaged: Vec<String>,
     /// Set if the partitions did not fit together at any point.
     pub repaired: Option<Repaired>,
 }
@@ -67,7 +70,7 @@ impl Recovery {
     /// Reading converts a directory that is older than the baseline, so `allow_conversion` is called for it first.
     ///
     /// # Errors
-    /// One is in use or damaged, its conversion is not allowed, or they are of different clusters.
+    /// One is in use or damaged beyond repair, its conversion is not allowed, or they are of different clusters.
     pub fn prepare(
         others: &[PathBuf],
         config: &Config,
@@ -244,10 +247,14 @@ fn combine(
         for survivor in survivors {
             replicas.extend(survivor.end_of(id)?.map(|end| (end, survivor)));
         }
-        let Some((_, best)) = replicas.into_iter().max_by_key(|it| it.0) else {
+        let best = replicas
+            .into_iter()
+            .max_by_key(|(end, it)| (*end, !it.is_damaged(id)));
+        let Some((_, best)) = best else {
             continue;
         };
-        best.copy(id, cut)?;
+        let lost = best.copy(id, cut)?;
+        losses.damaged.extend(name_losses(id, &lost, catalog));
         let plan = catalog.plans.get(usize::from(id.0));
         if plan.is_some_and(|it| may_be_incomplete(best.node, &it.voters)) {
             losses.incomplete.push(id);

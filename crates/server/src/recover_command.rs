@@ -46,6 +46,11 @@ pub fn run(args: &RecoverArgs) -> anyhow::Result<ExitCode> {
     for line in describe(&recovery.losses) {
         writeln!(out, "{line}")?;
     }
+    ensure!(
+        args.drop_damaged || recovery.losses.damaged.is_empty(),
+        "some instances are damaged; restore a backup to get them back, or repeat the command with --drop-damaged to continue \
+         without them"
+    );
     if let Some(url) = &config.backup.url.0 {
         let safe = block_on(async { Ok(recovery.safe_time_of_backup(config).await) })?;
         let state = safe.map_or("cannot be read".to_owned(), |safe| {
@@ -134,6 +139,7 @@ fn describe(losses: &Losses) -> Vec<String> {
             repaired.lost_messages, repaired.repeated_messages
         ));
     }
+    lines.extend(losses.damaged.iter().map(|it| format!("damaged: {it}")));
     lines.push("the other nodes must never start with their old data again".to_owned());
     lines
 }

@@ -24,6 +24,7 @@ pub mod records;
 pub mod repartition;
 pub mod rocks;
 pub mod rows;
+pub mod salvage;
 pub mod tables;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

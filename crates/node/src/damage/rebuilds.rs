@@ -1,24 +1,29 @@
 //! Rebuilds each damaged replica from an intact one, and reports it in the log and the metrics until then.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join;
 use longhaul_cluster::catalog::Catalog;
 use longhaul_partition::Partitions;
 use longhaul_replication::{NodeId, Replacement};
-use longhaul_storage::Damage;
+use longhaul_storage::salvage::salvage;
+use longhaul_storage::{Damage, Store};
 use longhaul_types::PartitionId;
 use metrics::{counter, gauge};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::DamagedReplicas;
+use super::{DamagedReplicas, name_losses};
 use crate::files::Files;
 use crate::replicas::group_of;
 
 /// The pause after the first failed attempt. It doubles up to the maximum.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The most instances of one partition that are named in the log.
+const LOGGED_MAX: usize = 100;
 
 const DAMAGED: &str = "longhaul_replica_damaged";
 const REBUILT: &str = "longhaul_replicas_rebuilt_total";
@@ -43,6 +48,8 @@ struct State {
     attempt: Option<AbortHandle>,
     /// The pause before the next attempt.
     pause: Duration,
+    /// Whether the search for the affected instances has begun.
+    has_named: bool,
 }
 
 impl Rebuilds {
@@ -65,7 +72,7 @@ impl Rebuilds {
     }
 
     /// Begins an attempt for each damaged replica without one, and ends the attempts that are no longer needed.
-    pub(crate) fn update(&mut self, catalog: &Catalog) {
+    pub(crate) fn update(&mut self, catalog: &Arc<Catalog>) {
         let damage = self.files.store.damage();
         self.report(&damage);
         for (id, state) in self.states.extract_if(.., |id, _| !damage.contains_key(id)) {
@@ -86,8 +93,18 @@ impl Rebuilds {
                 let member = catalog.members.get(node)?;
                 Some((node, member.described.name.to_string()))
             });
+            let others = Vec::from_iter(named);
             let (partitions, files) = (self.partitions.clone(), self.files.clone());
-            let attempt = attempt(id, state.pause, named.collect(), partitions, files);
+            if !state.has_named && (others.is_empty() || state.pause == PAUSE_MAX) {
+                state.has_named = true;
+                let (store, catalog) = (files.store.clone(), catalog.clone());
+                tokio::spawn(
+                    files
+                        .blocking
+                        .run(move || log_losses(id, &*store, &catalog)),
+                );
+            }
+            let attempt = attempt(id, state.pause, others, partitions, files);
             state.attempt = Some(self.attempts.spawn(attempt));
         }
     }
@@ -151,6 +168,28 @@ impl Rebuilds {
             }
         }
         self.reported = now;
+    }
+}
+
+/// Logs the instances that are lost unless an intact replica appears. Blocks for a long time.
+fn log_losses(id: PartitionId, store: &dyn Store, catalog: &Catalog) {
+    // Opening a partition that was removed meanwhile would create it.
+    if !store.damage().contains_key(&id) {
+        return;
+    }
+    let view = store.partition(id).and_then(|rows| rows.view());
+    match view.and_then(|view| salvage(&*view, |_, _| Ok(()))) {
+        Ok(lost) => {
+            let names = name_losses(id, &lost, catalog);
+            tracing::error!(
+                partition = %id,
+                count = lost.named.len(),
+                first = names[..names.len().min(LOGGED_MAX)].join(", "),
+                "instances are damaged, and no intact replica responds; restore a backup, or stop the node and drop them with \
+                 `longhaul recover --drop-damaged`"
+            );
+        }
+        Err(fault) => tracing::error!(partition = %id, %fault, "cannot list the damaged instances"),
     }
 }
 

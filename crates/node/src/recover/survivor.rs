@@ -7,11 +7,12 @@ use anyhow::Context;
 use longhaul_backup::in_bucket::Millis;
 use longhaul_cluster::meta::{self, Version};
 use longhaul_config::Config;
-use longhaul_engine::tables::PartitionState;
+use longhaul_engine::tables::{PartitionState, TableFault};
 use longhaul_recovery::Cut;
 use longhaul_replication::read_commands;
 use longhaul_storage::records::{Position, decode_partition_row};
-use longhaul_storage::{Store, keys};
+use longhaul_storage::salvage::{Lost, salvage};
+use longhaul_storage::{RowsView, Store, keys, says_damaged};
 use longhaul_types::{NodeId, PartitionId};
 use longhaul_wal::Wal;
 
@@ -93,17 +94,25 @@ impl Survivor {
         Ok(last_usable(applied, log.first_index().zip(last)))
     }
 
-    /// Gives `cut` the rows of a partition, and the entries after them.
-    pub(super) fn copy(&self, id: PartitionId, cut: &mut Cut) -> anyhow::Result<()> {
-        let applied = self.applied(id)?;
+    /// Returns whether the rows of a partition are known to be damaged.
+    pub(super) fn is_damaged(&self, id: PartitionId) -> bool {
+        self.store.damage().contains_key(&id)
+    }
+
+    /// Gives `cut` the rows of a partition, and the entries after them. Returns what was left out because it is damaged.
+    pub(super) fn copy(&self, id: PartitionId, cut: &mut Cut) -> anyhow::Result<Lost> {
+        let (applied, mut lost) = (self.applied(id)?, Lost::default());
         if applied.is_some() {
-            let (view, mut writer) = (self.store.partition(id)?.view()?, cut.replace(id)?);
-            let mut cursor = view.walk(Vec::new()..vec![u8::MAX])?;
-            while let Some((key, value)) = cursor.row() {
-                writer.put(key, value)?;
-                cursor.advance()?;
+            let view = self.store.partition(id)?.view()?;
+            match copy_all(&*view, id, cut) {
+                Err(fault) if says_damaged(&fault.reason) => {
+                    let mut writer = cut.replace(id)?;
+                    lost = salvage(&*view, |key, value| writer.put(key, value))
+                        .with_context(|| format!("partition {id}"))?;
+                    cut.add(writer)?;
+                }
+                copied => copied?,
             }
-            cut.add(writer)?;
         } else {
             cut.open_tables(PartitionState::new(id, self.catalog.1.spec.partitions))?;
         }
@@ -112,7 +121,7 @@ impl Survivor {
         for (index, entry) in (next..).zip(entries) {
             cut.push((id, index), entry, (Millis::default(), Millis::MAX))?;
         }
-        Ok(())
+        Ok(lost)
     }
 
     /// Closes the files, and returns the directory, which stays locked.
@@ -121,6 +130,16 @@ impl Survivor {
         drop(self.wal.close());
         self.data
     }
+}
+
+fn copy_all(view: &dyn RowsView, id: PartitionId, cut: &mut Cut) -> Result<(), TableFault> {
+    let mut writer = cut.replace(id)?;
+    let mut cursor = view.walk(Vec::new()..vec![u8::MAX])?;
+    while let Some((key, value)) = cursor.row() {
+        writer.put(key, value)?;
+        cursor.advance()?;
+    }
+    cut.add(writer)
 }
 
 /// Returns the last entry that rows and log reach without a gap. `log` is the index of its first entry, and its last entry.

@@ -58,6 +58,10 @@ pub struct RecoverArgs {
     #[arg(value_name = "DIR")]
     pub others: Vec<PathBuf>,
 
+    /// Leave out the instances and entities whose data is damaged [default: list them, and change nothing]
+    #[arg(long)]
+    pub drop_damaged: bool,
+
     /// Skip the confirmation prompt
     #[arg(short, long)]
     pub yes: bool,

@@ -7,13 +7,15 @@ use futures::future::join_all;
 use longhaul_client::{Client, Detail};
 use longhaul_proto::admin::v1::GetClusterRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
-use longhaul_proto::sidecar::CreateInstanceRequest;
+use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest};
 use longhaul_server::server::Server;
 use tempfile::TempDir;
 
-use crate::node::operating::on;
+use crate::node::operating::{on, text, typed};
 use crate::node::restoring::Machines;
-use crate::node::support::{channel, connect_to, findings, until};
+use crate::node::support::{
+    channel, complete_turn, connect_to, findings, new_dir, next_turn, start_in, until,
+};
 
 const ORDERS: usize = 40;
 
@@ -111,4 +113,52 @@ async fn a_replica_with_a_flipped_bit_is_rebuilt_and_no_read_fails() {
     start_order(&connect_to(&nodes[0], "default").await, ORDERS).await;
     assert_eq!(findings(&nodes[0], "replica-damaged").await, [""; 0]);
     join_all(nodes.into_iter().map(Server::stop)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_node_serves_the_rest_until_the_damaged_instance_is_dropped() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    fill(&node).await;
+    node.stop().await;
+    flip_bit(&dir);
+
+    let node = start_in(&dir).await;
+    let damaged = unreadable(&node).await;
+    assert_eq!(damaged.len(), 1);
+    until(async || {
+        let found = findings(&node, "replica-damaged").await;
+        found.iter().any(|it| it.contains(".blob")).then_some(())
+    })
+    .await;
+    let client = connect_to(&node, "default").await;
+    let again = CreateInstanceRequest {
+        instance_id: format!("order-{}", damaged[0]),
+        name: "Order".to_owned(),
+        ..CreateInstanceRequest::default()
+    };
+    client.start(again).await.expect_err("it is damaged");
+    let mut stream = client
+        .work_items(GetWorkItemsRequest::default())
+        .await
+        .expect("opened");
+    for _ in 1..ORDERS {
+        complete_turn(&client, next_turn(&mut stream).await.expect("a turn")).await;
+    }
+    drop((stream, client));
+    assert_eq!(unreadable(&node).await, damaged);
+    node.stop().await;
+
+    let data = format!("--data={}", text(&dir.path().join("data")));
+    let mut words = vec!["recover".to_owned(), "--yes".to_owned(), data];
+    assert_eq!(typed(words.clone()).await, 1);
+    words.push("--drop-damaged".to_owned());
+    assert_eq!(typed(words).await, 0);
+
+    let node = start_in(&dir).await;
+    assert_eq!(unreadable(&node).await, damaged);
+    start_order(&connect_to(&node, "default").await, damaged[0]).await;
+    assert_eq!(unreadable(&node).await, [0; 0]);
+    assert_eq!(findings(&node, "replica-damaged").await, [""; 0]);
+    node.stop().await;
 }

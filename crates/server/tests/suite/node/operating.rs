@@ -12,8 +12,8 @@ use longhaul_proto::admin::v1::HealthRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
 use longhaul_proto::sidecar::{CreateInstanceRequest, OrchestrationStatus};
 use longhaul_server::args::{Cli, ClusterCommand, Command};
-use longhaul_server::restore_command;
 use longhaul_server::server::Server;
+use longhaul_server::{recover_command, restore_command};
 use tokio::time::timeout;
 
 use crate::node::support::{channel, connect_to, new_dir, start_in};
@@ -37,6 +37,7 @@ pub(crate) async fn typed(words: Vec<String>) -> u8 {
             Command::Partition(it) => operate::run(operate::Command::Partition(it)),
             Command::Backup(it) => operate::run(operate::Command::Backup(it)),
             Command::Restore(it) => restore_command::run(&it),
+            Command::Recover(it) => recover_command::run(&it),
             other => panic!("{other:?} is not an operator's"),
         }
     };
