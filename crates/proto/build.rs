@@ -34,6 +34,9 @@ const SANDBOX: &str = "microsoft.durabletask.sandboxes";
 const LARGE_PAYLOADS: &str = "microsoft.durabletask.largepayloads";
 const KEDA: &str = "externalscaler";
 
+/// The codec of the services that SDKs call.
+const CODEC: &str = "crate::codec::SmallBuffers";
+
 /// Public packages, the directory they are generated into and the module of `src/lib.rs` they become.
 const PUBLIC: [(&str, &str, &str); 5] = [
     (SIDECAR, "sidecar", "crate::sidecar"),
@@ -77,15 +80,15 @@ fn main() -> Result {
         without_comments(public.clone()).encode_to_vec(),
     )?;
     for (package, dir, _) in PUBLIC {
-        let builder = existing_types(builder.clone(), &public, &[package], &[]);
+        let mut builder = existing_types(builder.clone(), &public, &[package], &[]);
+        if package == LARGE_PAYLOADS {
+            builder = builder.codec_path(CODEC);
+        }
         generate(builder, &public, &[package], &out.join(dir))?;
     }
 
     let preencoded = existing_types(
-        builder
-            .clone()
-            .build_client(false)
-            .codec_path("crate::codec::SmallBuffers"),
+        builder.clone().build_client(false).codec_path(CODEC),
         &public,
         &[],
         &PREENCODED,

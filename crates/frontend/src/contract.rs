@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use http::{Request, Response};
+use longhaul_proto::codec::{Trim, trimming};
 use longhaul_proto::large_payloads::large_payload_purge_server::LargePayloadPurgeServer;
 use longhaul_proto::preencoded::backend_service_server::BackendServiceServer;
 use longhaul_proto::preencoded::task_hub_sidecar_service_server::TaskHubSidecarServiceServer;
@@ -16,9 +17,9 @@ use tonic::codegen::{Body as HttpBody, BoxFuture, Service, StdError};
 use tonic::server::NamedService;
 
 use crate::backend_service::BackendService;
-use crate::fast_path;
 use crate::large_payloads::LargePayloads;
 use crate::task_hub_service::{Completion, TaskHubService};
+use crate::{fast_path, lists};
 
 /// The names of the services that are served.
 pub const SERVICES: [&str; 3] = [
@@ -68,11 +69,12 @@ impl Contract {
         B: HttpBody<Data = Bytes, Error = StdError> + Unpin + Send + 'static,
     {
         if !fast_path::is_uncompressed(request.headers()) {
-            return self.0.sidecar.clone().call(request);
+            return self.0.call(&self.0.sidecar, request);
         }
         let (servers, (head, body)) = (self.0.clone(), request.into_parts());
         Box::pin(async move {
-            match fast_path::read(body, servers.message_bytes_max).await {
+            let bytes_max = servers.message_bytes_max.min(lists::UNCHECKED_BYTES_MAX);
+            match fast_path::read(body, bytes_max).await {
                 Ok(message) => {
                     let request = tonic::Request::from_http(Request::from_parts(head, message));
                     let outcome = M::serve(&servers.service, request).await;
@@ -80,14 +82,26 @@ impl Contract {
                         .map_or_else(tonic::Status::into_http, |_| fast_path::empty_response()))
                 }
                 Err(body) => {
-                    servers
-                        .sidecar
-                        .clone()
-                        .call(Request::from_parts(head, body))
-                        .await
+                    let request = Request::from_parts(head, body);
+                    servers.call(&servers.sidecar, request).await
                 }
             }
         })
+    }
+}
+
+impl Servers {
+    /// Passes a call to a generated server, which decodes its [lists] only up to their limits.
+    fn call<S, B>(&self, server: &S, request: Request<B>) -> BoxFuture<Response<Body>, Infallible>
+    where
+        S: Service<Request<B>, Future = BoxFuture<Response<Body>, Infallible>> + Clone,
+    {
+        let (uri, limits) = (
+            request.uri().clone(),
+            self.service.completions.limits.clone(),
+        );
+        let trim: Trim = Box::new(move |encoded| lists::trim(uri.path(), encoded, &limits));
+        Box::pin(trimming(trim, server.clone().call(request)))
     }
 }
 
@@ -115,9 +129,9 @@ where
             "TaskHubSidecarService/CompleteActivityTask" => {
                 self.complete::<ActivityResponse, _>(request)
             }
-            path if path.starts_with(SERVICES[1]) => self.0.backend.clone().call(request),
-            path if path.starts_with(SERVICES[2]) => self.0.large_payloads.clone().call(request),
-            _ => self.0.sidecar.clone().call(request),
+            path if path.starts_with(SERVICES[1]) => self.0.call(&self.0.backend, request),
+            path if path.starts_with(SERVICES[2]) => self.0.call(&self.0.large_payloads, request),
+            _ => self.0.call(&self.0.sidecar, request),
         }
     }
 }

@@ -25,6 +25,7 @@ mod history_chunks;
 mod hubs;
 mod large_payloads;
 mod limits;
+mod lists;
 mod memory;
 mod metadata;
 mod meters;

@@ -25,6 +25,9 @@ A rejected request changes nothing and leaves the connection open. The error mes
   contexts.
 - Page sizes and work item limits above the maximum are reduced to the maximum. A page size of zero or less selects the default.
 - A filter's time range includes the start and excludes the end. If the end is not after the start, nothing matches.
+- Longhaul stops decoding a list at its limit. Lists without a limit of their own, such as carried-over events, can have 100,000
+  messages and 1,280,000 other entries per request, or more if you raise `limits.actions`. Beyond that, the request is rejected with
+  `RESOURCE_EXHAUSTED`, even if it is a worker's result.
 
 ## Worker results
 

@@ -210,7 +210,7 @@ pub(crate) static PAYLOAD_SIZE: Rule = limit(
 pub(crate) static TAG_COUNT: Rule = limit(
     Max::Setting("limits.tags"),
     "more than {max} entries",
-    "{field} has {found} entries, but at most {max} are allowed; use fewer, or raise {setting}",
+    "{field} has at least {found} entries, but at most {max} are allowed; use fewer, or raise {setting}",
 );
 pub(crate) static TAG_KEY: Rule = limit(
     Max::Setting("limits.tag_key"),
@@ -255,17 +255,17 @@ pub(crate) static NEGATIVE_LIMIT: Rule = rule(
 pub(crate) static FILTER_COUNT: Rule = limit(
     Max::Fixed(FILTERS_MAX),
     "more than {max} entries",
-    "{field} has {found} entries, but at most {max} are allowed; leave workItemFilters out to take everything",
+    "{field} has at least {found} entries, but at most {max} are allowed; leave workItemFilters out to take everything",
 );
 pub(crate) static HUB_NAME_COUNT: Rule = limit(
     Max::Fixed(HUB_NAMES_MAX),
     "more than {max} entries",
-    "{field} has {found} entries, but at most {max} are allowed; a query only covers the task hub of its call",
+    "{field} has at least {found} entries, but at most {max} are allowed; a query only covers the task hub of its call",
 );
 pub(crate) static BATCH_COUNT: Rule = limit(
     Max::Fixed(limits::INSTANCE_BATCH_MAX),
     "more than {max} entries",
-    "{field} has {found} entries, but at most {max} are allowed; split the batch",
+    "{field} has at least {found} entries, but at most {max} are allowed; split the batch",
 );
 pub(crate) static PAGE_TOKEN: Rule = rule(
     InvalidArgument,
@@ -345,7 +345,7 @@ pub(crate) static MEMORY_FULL: Rule = Rule {
 pub(crate) static ACTION_COUNT: Rule = limit(
     Max::Setting("limits.actions"),
     "more than {max}",
-    "{field} has {found} entries, but at most {max} are allowed in one answer; do less at once, or raise {setting}",
+    "{field} has at least {found} entries, but at most {max} are allowed in one answer; do less at once, or raise {setting}",
 );
 
 pub(crate) static ACTION_UNKNOWN: Rule = rule(

@@ -255,7 +255,7 @@ fn other_invalid_parts_reject_the_completion() {
         (
             vec![signal(None, None); 10_001],
             None,
-            "actions has 10001 entries, but at most 10000",
+            "actions has at least 10001 entries, but at most 10000",
         ),
     ];
     for (actions, entity_state, expected) in cases {

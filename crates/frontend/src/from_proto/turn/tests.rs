@@ -589,7 +589,7 @@ fn a_completion_that_does_too_much_is_rejected_as_a_whole() {
         panic!("{rejected_whole:?}")
     };
     assert!(
-        reason.contains("actions has 4 entries") && reason.contains("limits.actions"),
+        reason.contains("actions has at least 4 entries") && reason.contains("limits.actions"),
         "{reason}"
     );
     let mut malformed = timers(4);
