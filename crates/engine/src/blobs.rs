@@ -16,7 +16,6 @@ use bytes::Bytes;
 use longhaul_types::{HubId, InstanceId, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::dispatch::committed_history;
 use crate::entity::{Operation, Queued, Scheduled};
 use crate::history::Frames;
 use crate::history::fields::Fields;
@@ -256,10 +255,16 @@ pub(crate) fn in_history(
                 .extend(parent.clone());
         }
     }
-    let runs = committed_history(tables, key)?.unwrap_or_default();
-    let events = runs.into_iter().flat_map(Frames::new).map_while(Result::ok);
-    add_events(&mut found, parent.as_ref(), events);
-    Ok(found)
+    let (rows, history) = (instance.execution.clone(), instance.history.clone());
+    // One run at a time, because the whole history may not fit into memory.
+    let mut fault = None;
+    let sealed = (0..history.sealed).map_while(|number| {
+        let run = tables.history(key, &rows, number);
+        run.map_err(|it| fault = Some(it)).ok()
+    });
+    let events = sealed.chain(history.tail).flat_map(Frames::new);
+    add_events(&mut found, parent.as_ref(), events.map_while(Result::ok));
+    fault.map_or(Ok(found), Err)
 }
 
 /// Returns the references of [`in_history`], and those in the events that rewinds have removed.

@@ -23,6 +23,7 @@ pub mod dispatch;
 pub mod early;
 pub mod effects;
 pub mod entity;
+pub mod footprint;
 pub mod history;
 pub mod horizon;
 pub mod instance;

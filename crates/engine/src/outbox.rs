@@ -14,8 +14,17 @@ use std::ops::RangeInclusive;
 use longhaul_types::{PartitionId, limits};
 
 use crate::Command;
+use crate::footprint::message_size;
 use crate::message::Message;
 use crate::tables::{PartitionState, TableFault, Tables};
+
+/// Size of the messages after which a delivery gets no further page, in bytes.
+const DELIVERY_BYTES: usize = 2 << 20;
+
+/// Number of messages that are read at a time. Each may have a payload of the maximum size.
+const PAGE: usize = 8;
+
+const _: () = assert!(limits::DELIVERY_MESSAGES_MAX.is_multiple_of(PAGE));
 
 /// The part of a lane that an ancestor of the partition has sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +120,7 @@ pub fn next(
     target: PartitionId,
     after: u64,
 ) -> Result<Option<(Delivery, Part)>, TableFault> {
-    let rows = tables.outbox(target, after, limits::DELIVERY_MESSAGES_MAX)?;
+    let rows = read(tables, target, after)?;
     let Some(&(first, _)) = rows.first() else {
         return Ok(None);
     };
@@ -130,4 +139,26 @@ pub fn next(
         messages: rows.map(|(_, message)| message).collect(),
     };
     Ok(Some((delivery, part)))
+}
+
+/// Reads as many messages as fit into one delivery.
+fn read(
+    tables: &mut dyn Tables,
+    target: PartitionId,
+    after: u64,
+) -> Result<Vec<(u64, Message)>, TableFault> {
+    let mut rows = tables.outbox(target, after, PAGE)?;
+    let mut bytes = 0;
+    for end in (PAGE..limits::DELIVERY_MESSAGES_MAX).step_by(PAGE) {
+        let Some(page) = rows.get(end - PAGE..end) else {
+            break;
+        };
+        bytes += page.iter().map(|(_, it)| message_size(it)).sum::<usize>();
+        if bytes >= DELIVERY_BYTES {
+            break;
+        }
+        let (last, _) = page[PAGE - 1];
+        rows.extend(tables.outbox(target, last, PAGE)?);
+    }
+    Ok(rows)
 }

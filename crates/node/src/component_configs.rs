@@ -134,6 +134,7 @@ fn partition_config(config: &Config, machine: &Machine) -> longhaul_partition::C
         unwritten_bytes_max: memory
             .of_replica(config.cluster.partitions as usize)
             .unwritten,
+        entry_memory_max: bytes(memory.entry()),
         node_commands_bytes_max: bytes(memory.messages),
         node_waiting_bytes_max: bytes(memory.waiting),
         checkpoint_interval: config.storage.checkpoint_interval,

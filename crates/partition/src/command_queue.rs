@@ -3,18 +3,13 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::Bytes;
-use longhaul_engine::command::StateChange;
-use longhaul_engine::message::{ChildEnd, Creation, Message, MessageBody};
-use longhaul_engine::{Command, Reply};
+use longhaul_engine::message::MessageBody;
+use longhaul_engine::{Command, Reply, footprint};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::errors::ProposeError;
 use crate::memory::{Budget, FullBudget, Share};
-
-/// Approximate size of a command or message in an entry without its payloads, in bytes.
-const REST: usize = 200;
 
 /// Size of the commands that a partition may always have, however full the others are, in bytes.
 const RESERVED_BYTES: usize = 16 << 10;
@@ -66,7 +61,7 @@ impl CommandQueue {
         if self.closed.load(Ordering::Acquire) {
             return Err(ProposeError::NotApplied("the partition is stopping"));
         }
-        let bytes = weight(&command);
+        let bytes = footprint::size(&command);
         let mut waiting = self.waiting.lock();
         let has_memory = fits(&waiting.memory, bytes);
         let is_long = waiting.bytes + bytes > self.bytes_max && waiting.bytes > 0;
@@ -104,12 +99,13 @@ impl CommandQueue {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Moves commands to `taken`, until there are `commands_max` of them or they have `bytes_max` bytes. Returns their size,
-    /// which counts as used memory until [`CommandQueue::release`].
+    /// Moves commands to `taken`, until there are `commands_max` of them, they have `bytes_max` bytes, or one `is_last`. Returns their
+    /// size, which counts as used memory until [`CommandQueue::release`].
     pub(crate) fn take(
         &self,
         commands_max: usize,
         bytes_max: usize,
+        is_last: impl Fn(&Command) -> bool,
         taken: &mut Vec<(Command, Option<Caller>)>,
     ) -> usize {
         let mut waiting = self.waiting.lock();
@@ -119,7 +115,11 @@ impl CommandQueue {
             && let Some((command, size, caller)) = waiting.commands.pop_front()
         {
             bytes += size;
+            let stops = is_last(&command);
             taken.push((command, caller));
+            if stops {
+                break;
+            }
         }
         waiting.bytes -= bytes;
         bytes
@@ -134,7 +134,7 @@ impl CommandQueue {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         let mut rejected = Vec::new();
-        self.release(self.take(usize::MAX, usize::MAX, &mut rejected));
+        self.release(self.take(usize::MAX, usize::MAX, |_| false, &mut rejected));
         for (_, caller) in rejected {
             reject(
                 caller,
@@ -171,91 +171,6 @@ fn fits(memory: &Share, bytes: usize) -> bool {
     let (own, budget) = (memory.bytes(), memory.budget());
     let own_max = (budget.free() + own) / 4 * 3;
     own + bytes <= own_max.max(RESERVED_BYTES) || budget.used() == 0
-}
-
-/// Returns the approximate size of a command in an entry: its payloads, and a fixed amount for the rest.
-fn weight(command: &Command) -> usize {
-    let payloads = match command {
-        Command::CreateInstance(create) => creation_weight(&create.creation),
-        Command::RaiseEvent { event, .. } | Command::CompleteActivity { event, .. } => event.len(),
-        Command::Suspend { reason, .. } | Command::Resume { reason, .. } => {
-            reason.as_ref().map_or(0, Bytes::len)
-        }
-        Command::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
-        // Twice, because the inputs of children are in the facts and in the messages.
-        Command::CompleteTurn(turn) => 2 * turn.facts.len(),
-        Command::FireTimers(timers) => timers.len() * REST,
-        Command::FireEarly { timer_ids, .. } => timer_ids.len() * REST,
-        Command::Cancel { request, .. } => request.reason.as_ref().map_or(0, Bytes::len),
-        Command::Send(message) => message_weight(message),
-        Command::Deliver { messages, .. } => messages.iter().map(message_weight).sum(),
-        Command::Rewind { reason, .. }
-        | Command::RewindWith { reason, .. }
-        | Command::ForceTerminate { reason, .. } => reason.as_ref().map_or(0, Bytes::len),
-        Command::SignalEntity { event, .. } => event.len(),
-        Command::CompleteBatch(batch) => {
-            let state = match &batch.state {
-                StateChange::Set(Some(state)) => state.len(),
-                StateChange::Set(None) | StateChange::Keep => 0,
-            };
-            let responses: usize = batch.responses.iter().map(Bytes::len).sum();
-            state + responses + batch.messages.iter().map(message_weight).sum::<usize>()
-        }
-        Command::Purge { targets } => targets.len() * REST,
-        Command::Remove { keys }
-        | Command::ExpireEntities(keys)
-        | Command::EndTerminating(keys) => keys.len() * REST,
-        Command::ReleaseOperations(operations) => operations.len() * REST,
-        Command::Once { command, .. } | Command::By { command, .. } => weight(command),
-        Command::AckOutbox { .. }
-        | Command::AckOutboxes(_)
-        | Command::Restart { .. }
-        | Command::ForceTurn { .. }
-        | Command::AdvanceCancellation(_)
-        | Command::RaiseFeatureLevel(_)
-        | Command::NoteUpload(_)
-        | Command::AdvanceHorizon { .. }
-        | Command::Seal(_)
-        | Command::Route(_)
-        | Command::Split { .. }
-        | Command::Blobs { .. } => 0,
-    };
-    REST + payloads
-}
-
-fn message_weight(message: &Message) -> usize {
-    let payload = match &message.body {
-        MessageBody::Start(creation) => creation_weight(creation),
-        MessageBody::Event(event) => event.len(),
-        MessageBody::ChildEnded {
-            end: ChildEnd::Completed(result),
-            ..
-        } => result.as_ref().map_or(0, Bytes::len),
-        MessageBody::ChildEnded {
-            end: ChildEnd::Failed(failure),
-            ..
-        } => failure.len(),
-        MessageBody::Terminate { output, .. } => output.as_ref().map_or(0, Bytes::len),
-        MessageBody::Cancel { request, .. } => request.reason.as_ref().map_or(0, Bytes::len),
-        MessageBody::Rewind(child) => creation_weight(&child.creation),
-        MessageBody::Operation { operation, .. } => operation.event.len(),
-        MessageBody::OperationResult { event, .. } => event.len(),
-        MessageBody::CheckCall(call) | MessageBody::CallChecked { call, .. } => {
-            call.operation.event.len()
-        }
-        MessageBody::Lock(_)
-        | MessageBody::Unlock { .. }
-        | MessageBody::LockGranted(_)
-        | MessageBody::ChildReport(_)
-        | MessageBody::CheckInstance { .. } => 0,
-    };
-    REST + payload
-}
-
-fn creation_weight(creation: &Creation) -> usize {
-    let tags = creation.tags.iter().flat_map(|tags| tags.iter());
-    let tags: usize = tags.map(|(key, value)| key.len() + value.len()).sum();
-    creation.input.as_ref().map_or(0, Bytes::len) + tags
 }
 
 pub(crate) fn reject(caller: Option<Caller>, error: ProposeError) {

@@ -23,6 +23,7 @@ use longhaul_types::{HubId, Timestamp};
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
 use crate::entities::Rejected;
+use crate::entry_limit;
 use crate::errors::ProposeError;
 use crate::partition::{ActivityResult, Partition};
 
@@ -191,6 +192,10 @@ impl Partition {
             Ok(batch) => batch,
             Err(too_many) => return Ok(ComputedOutcome::Rejected(too_many.to_string())),
         };
+        if let Some(failure) = entry_limit::batch_failure(&self.shared.node.config, &batch) {
+            drop((batch, guard));
+            return Box::pin(self.fail_batch(completion, failure)).await;
+        }
         let command = Command::CompleteBatch(Box::new(batch));
         self.commit_computed(completion, call, command, guard).await
     }

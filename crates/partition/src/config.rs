@@ -19,6 +19,8 @@ pub struct Config {
     pub entry_commands_max: usize,
     /// Size of an entry's commands at which no further command is added, in bytes.
     pub entry_bytes_max: usize,
+    /// Memory that one entry may need while it is logged, applied and written, in bytes.
+    pub entry_memory_max: usize,
     /// Size of the commands that wait for an entry of one partition above which new work is rejected, in bytes.
     pub queue_bytes_max: usize,
     /// Size of [`crate::Memory::commands`].
@@ -117,6 +119,7 @@ impl Default for Config {
             entries_in_flight_max: 16,
             entry_commands_max: 512,
             entry_bytes_max: 1 << 20,
+            entry_memory_max: 1536 << 20,
             queue_bytes_max: 64 << 20,
             node_commands_bytes_max: 256 << 20,
             node_waiting_bytes_max: 512 << 20,

@@ -11,6 +11,7 @@ use longhaul_engine::{Command, InstanceKey};
 
 use crate::clock::fresh_execution;
 use crate::completion_guard::CompletionGuard;
+use crate::entry_limit;
 use crate::errors::ProposeError;
 use crate::leases::BatchLease;
 use crate::partition::Partition;
@@ -77,6 +78,10 @@ impl Partition {
                 Box::new(give_up(&lease.context, &failure, at))
             }
         };
+        if let Some(failure) = entry_limit::batch_failure(&self.shared.node.config, &batch) {
+            drop(batch);
+            return Box::pin(self.reject_batch(lease, failure)).await;
+        }
         self.commit_batch(lease, batch).await
     }
 

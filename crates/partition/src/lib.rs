@@ -29,6 +29,7 @@ mod deletion;
 mod diagnostics;
 mod endings;
 mod entities;
+mod entry_limit;
 mod errors;
 #[cfg(feature = "testing")]
 pub mod fuzzing;

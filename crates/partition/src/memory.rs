@@ -61,6 +61,19 @@ pub enum FullBudget {
          of a node, {0} bytes; keep ids out of them, and start workers, terminate or purge instances, or raise memory.waiting"
     )]
     Classes(usize),
+    /// [`Config::entry_memory_max`].
+    #[error(
+        "this call would take about {} MiB of memory, but memory.limit allows {} MiB for one change; raise memory.limit, or \
+         shorten the reason or output if the instance has many sub-orchestrations",
+        .needed.div_ceil(1 << 20),
+        .max >> 20
+    )]
+    Entry {
+        /// The estimate for the command.
+        needed: usize,
+        /// The size of the budget.
+        max: usize,
+    },
 }
 
 impl Memory {

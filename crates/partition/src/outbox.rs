@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use longhaul_engine::outbox::{self, Delivery, Part};
 use longhaul_engine::{Command, Reply, Tables};
-use longhaul_types::{PartitionId, Timestamp, limits};
+use longhaul_types::{PartitionId, Timestamp};
 use tokio::sync::{Notify, oneshot, watch};
 
 pub(crate) use self::pause::OutboxPause;
@@ -73,15 +73,15 @@ impl OutboxJob {
     /// Delivers the messages for one partition, and returns it when there are no more.
     async fn deliver(&self, target: PartitionId, delivered: &watch::Sender<usize>) -> PartitionId {
         let (source, mut received, mut since) = (self.shared.id, None, None);
-        while let Some((delivery, part)) = self.next(target, received.take(), since) {
+        while let Some((delivery, part, last)) = self.next(target, received.take(), since) {
             let (first, count) = (delivery.first, delivery.messages.len());
-            // If these are all messages in the outbox, any further one is newer than this time.
-            let later = (count < limits::DELIVERY_MESSAGES_MAX && part.source == source)
-                .then(|| self.shared.now().at);
+            // Any message after the last one is newer than this time.
+            let later = self.shared.now().at;
             let _under_way = self.pause.begin().await;
             match self.transport.deliver(delivery).await {
                 Ok(through) if through + 1 >= first => {
-                    (received, since) = (Some(part.delivered(through)), later);
+                    let through = part.delivered(through);
+                    (received, since) = (Some(through), (through >= last).then_some(later));
                     delivered.send_modify(|all| *all += count);
                     continue;
                 }
@@ -158,7 +158,7 @@ impl OutboxJob {
         is_committed
     }
 
-    /// Returns the next messages to deliver. Returns `None` if there are none, or if this
+    /// Returns the next messages to deliver, and the number of the last one in the lane. Returns `None` if there are none, or if this
     /// replica does not lead. `received` is the number in the outbox of the last message that has arrived. `since` is a time before which none of the next
     /// messages was added, if one is known.
     fn next(
@@ -166,7 +166,7 @@ impl OutboxJob {
         target: PartitionId,
         received: Option<u64>,
         since: Option<Timestamp>,
-    ) -> Option<(Delivery, Part)> {
+    ) -> Option<(Delivery, Part, u64)> {
         self.shared.with_leader(|leader, tables, _| {
             leader
                 .delivered
@@ -178,7 +178,8 @@ impl OutboxJob {
                 (Some(_), Some(since)) => drop(leader.outbox.insert(target, since)),
                 (Some(_), None) => {}
             }
-            Ok(next)
+            let last = tables.partition().sent.get(&target).copied().unwrap_or(0);
+            Ok(next.map(|(delivery, part)| (delivery, part, last)))
         })?
     }
 }

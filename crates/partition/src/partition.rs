@@ -13,7 +13,7 @@ use longhaul_engine::history::event::{self, Executed};
 use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::turn::{Action, TurnResponse, decide, fail};
-use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Tables};
+use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Tables, footprint};
 use longhaul_replication::{Group, Leadership};
 use longhaul_storage::Store;
 use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};
@@ -27,6 +27,7 @@ use crate::command_queue::CommandQueue;
 use crate::completion_guard::CompletionGuard;
 use crate::core::Shared;
 use crate::diagnostics::Diagnostics;
+use crate::entry_limit;
 use crate::errors::{ProposeError, ReadError};
 use crate::leases::{ActivityLease, TurnLease};
 use crate::memory::FullBudget;
@@ -456,7 +457,7 @@ impl Partition {
         Ok(!is_dropped)
     }
 
-    /// Returns the turn, or one that fails the orchestration if its history would become too long.
+    /// Returns the turn, or one that fails the orchestration if its history would become too long, or the turn needs too much memory.
     pub(crate) fn within_limits(
         &self,
         context: &TurnContext,
@@ -482,6 +483,9 @@ impl Partition {
             );
             return fail(context, "HistoryTooLong", &message, at);
         }
+        if let Some(failed) = self.fail_if_too_large(context, footprint::of_turn(&turn), at) {
+            return failed;
+        }
         if grows && events > limits.0 / 10 && context.history_events <= limits.0 / 10 {
             tracing::warn!(
                 partition = %self.id(),
@@ -491,6 +495,23 @@ impl Partition {
             );
         }
         turn
+    }
+
+    /// Returns a turn that fails the orchestration if this much memory is more than a log entry may need.
+    fn fail_if_too_large(
+        &self,
+        context: &TurnContext,
+        needed: usize,
+        at: Timestamp,
+    ) -> Option<CompleteTurn> {
+        let message = entry_limit::excess(&self.shared.node.config, needed)?;
+        tracing::warn!(
+            partition = %self.id(),
+            instance = %context.key.id,
+            needed,
+            "an orchestration failed because one of its turns needs more memory than memory.limit allows"
+        );
+        Some(fail(context, entry_limit::FAILURE, &message, at))
     }
 
     /// Commits the result of an activity. Has no effect if it comes too late.

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use longhaul_engine::command::Batch;
-use longhaul_engine::{Command, Tables};
+use longhaul_engine::{Command, Tables, footprint};
 use longhaul_replication::{Group, ProposeError as Failure};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::records::encode_batch;
@@ -33,6 +33,7 @@ use self::pace::{Load, Pace};
 use crate::checkpoint::Checkpoints;
 use crate::command_queue::{Caller, CommandQueue, reject};
 use crate::core::{Core, SharedMut};
+use crate::entry_limit;
 use crate::errors::ProposeError;
 use crate::leader::Notifications;
 
@@ -43,6 +44,8 @@ struct OpenEntry {
     /// One for each command.
     callers: Vec<Option<Caller>>,
     bytes: usize,
+    /// The memory that those of its commands need whose size does not show it.
+    memory: usize,
     /// Whether no further command fits.
     is_full: bool,
     held_until: Option<Instant>,
@@ -101,7 +104,7 @@ pub(crate) async fn run(
     let mut alarm = pin!(sleep_until(Instant::now()));
     loop {
         let now = Instant::now();
-        proposer.admit(now);
+        while proposer.admit(now) {}
         let due = proposer.due();
         match due {
             Some(due) if due <= now => {
@@ -140,10 +143,11 @@ fn check_readable(tables: &mut PartitionTables, command: &Command) -> Result<(),
 }
 
 impl Proposer {
-    /// Moves commands from the queue to the open entry, and offers their early turns.
-    fn admit(&mut self, now: Instant) {
+    /// Moves commands from the queue to the open entry, and offers their early turns. Returns true if it has stopped at a command that
+    /// might have filled the entry.
+    fn admit(&mut self, now: Instant) -> bool {
         if self.open.is_full || self.queue.is_empty() {
-            return;
+            return false;
         }
         let shared = self.shared.clone();
         let (config, mut taken) = (&shared.node.config, std::mem::take(&mut self.taken));
@@ -152,11 +156,13 @@ impl Proposer {
         let commands_max = self.commands_max(&core.tables);
         let room = commands_max.saturating_sub(self.open.commands.len());
         let bytes_max = config.entry_bytes_max - self.open.bytes;
-        self.open.bytes += self.queue.take(room, bytes_max, &mut taken);
+        let may_fill = footprint::depends_on_state;
+        self.open.bytes += self.queue.take(room, bytes_max, may_fill, &mut taken);
+        let has_stopped = taken.last().is_some_and(|(command, _)| may_fill(command));
         let is_under_way = |number| number == self.number || core.calls.contains_key(&number);
         self.inbox_limit.retain(is_under_way);
-        for (command, caller) in taken.drain(..) {
-            match self.check(&mut core, &command) {
+        for (mut command, caller) in taken.drain(..) {
+            match self.check(&mut core, &mut command) {
                 Ok(is_early) => self.add(command, caller, is_early, now),
                 Err(error) => rejected.push((caller, error)),
             }
@@ -175,9 +181,11 @@ impl Proposer {
         self.taken = taken;
         if self.open.commands.is_empty() {
             self.queue.release(std::mem::take(&mut self.open.bytes));
+            self.open.memory = 0;
         }
+        let bytes = self.open.bytes + self.open.memory / footprint::COPIES;
         self.open.is_full =
-            self.open.commands.len() >= commands_max || self.open.bytes >= config.entry_bytes_max;
+            self.open.commands.len() >= commands_max || bytes >= config.entry_bytes_max;
         shared.wake(notifications);
         if !self.queue.is_empty() {
             self.queue.grown.notify_one();
@@ -185,6 +193,7 @@ impl Proposer {
         for (caller, error) in rejected {
             reject(caller, error);
         }
+        has_stopped
     }
 
     /// Returns how many commands may go into one entry. The changes of an entry are written to storage as a whole, and a
@@ -198,7 +207,7 @@ impl Proposer {
     }
 
     /// Checks that a command may be added to the open entry, and offers its early turn. Returns whether it has one.
-    fn check(&mut self, core: &mut Core, command: &Command) -> Result<bool, ProposeError> {
+    fn check(&mut self, core: &mut Core, command: &mut Command) -> Result<bool, ProposeError> {
         let Core { tables, leader, .. } = core;
         let Some(leader) = leader else {
             return Err(self.not_leader());
@@ -207,6 +216,8 @@ impl Proposer {
             return Err(ProposeError::NotApplied(reason));
         }
         check_readable(tables, command)?;
+        self.open.memory += entry_limit::admit(&self.shared.node.config, tables, command)?;
+        let command = &*command;
         let in_flight = self.in_flight.values().flat_map(|entry| &entry.commands);
         let before = in_flight.chain(&self.open.commands);
         waiting_limit::admit(

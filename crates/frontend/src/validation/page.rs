@@ -41,6 +41,20 @@ whose own result is invalid are affected: a [call fails, and a signal is held](.
 Completing or abandoning a work item with an unknown or stale token returns `OK` and has no effect. The `Complete…` calls in
 `BackendService` return `NOT_FOUND` instead.
 
+## Memory for one change
+
+One change, such as a turn or an entity batch, can use up to three quarters of `memory.limit`. Longhaul estimates this memory before it
+commits the change: about 10 times the size of the payloads and tags, and 20 times for those of sub-orchestrations.
+
+| Change | If it needs more |
+|---|---|
+| A turn | The orchestration fails with `ResultTooLarge`. Raise `memory.limit`, and then rewind it. |
+| An entity batch | The operations run again one at a time. If one is still too large, a call fails, and a signal is held. |
+| Terminating or canceling many sub-orchestrations with an output or reason above 1 KiB | The request is rejected with `RESOURCE_EXHAUSTED`. |
+
+With 2 GiB, a turn can have the 64 MiB of payloads that `limits.message` allows. The partition leader decides, so give all nodes the
+same `memory.limit`.
+
 ## Events removed by rewinds
 
 An instance keeps the [events that its last 20 rewinds removed](../develop/rewinding.md#viewing-removed-steps), up to a total of

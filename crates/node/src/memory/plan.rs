@@ -80,6 +80,12 @@ impl Plan {
         }
     }
 
+    /// Returns the memory that one log entry may need. This is not set aside, because such entries are rare and brief, and their
+    /// estimates assume that all copies of a payload exist at once.
+    pub(crate) fn entry(&self) -> u64 {
+        self.limit / 4 * 3
+    }
+
     /// Returns the bytes of log after which each of this many replicas is flushed. Larger flushes need less compaction, but keep more log on
     /// the disk and take longer to replay after a crash.
     pub(crate) fn flush_after(&self, replicas: usize, disk_bytes: u64) -> u64 {

@@ -6,6 +6,7 @@ mod clocks;
 mod cron;
 mod early_turns;
 mod entity_batches;
+mod entry_limit;
 mod large_records;
 mod memory;
 mod remote_streams;

@@ -14,6 +14,9 @@ use crate::keys::history::RunKey;
 use crate::records::Position;
 use crate::rows::Rows;
 
+/// Size of one history after which its further runs are left to the command, which reads them one at a time, in bytes.
+const HISTORY_BYTES_MAX: usize = 16 << 20;
+
 /// A pending read of rows that are not in memory.
 #[must_use = "nothing is read until `read` is called"]
 pub struct Prefetch {
@@ -145,6 +148,9 @@ impl Prefetched {
     fn read_runs(&mut self, rows: &dyn Rows, runs: Vec<RunKey>) -> Result<usize, TableFault> {
         let mut bytes = 0;
         for run in runs {
+            if bytes >= HISTORY_BYTES_MAX {
+                break;
+            }
             if let Some(encoded) = rows.get(&run.encode())? {
                 bytes += encoded.len();
                 self.runs.insert(run, encoded);
