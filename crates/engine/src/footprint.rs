@@ -10,12 +10,14 @@ use bytes::Bytes;
 use crate::command::{
     ActivityDraft, Command, CompleteBatch, CompleteTurn, Ending, Outgoing, StateChange,
 };
+use crate::dispatch::TurnContext;
 use crate::entity::CriticalSection;
 use crate::instance::Tags;
 use crate::key::InstanceKey;
 use crate::message::{ChildEnd, Creation, Message, MessageBody};
 use crate::read_budget::{ReadBudget, load_record};
 use crate::tables::{TableFault, Tables};
+use crate::turn::{Action, TurnResponse};
 
 /// Number of copies of a command's bytes that can exist at once. The command, its entry and the log's buffer have one each. It is
 /// stored in up to two rows, such as a history and an activity, and each is encoded, put into a batch, and put into a write buffer.
@@ -157,6 +159,22 @@ pub fn size(command: &Command) -> usize {
 #[must_use]
 pub fn of_turn(turn: &CompleteTurn) -> usize {
     COPIES * turn_size(turn)
+}
+
+/// Returns the part of [`of_turn`] that is due to the tags which children inherit. [`crate::turn::decide`] copies them for each child,
+/// so this must be checked before it is called.
+#[must_use]
+pub fn of_inherited_tags(context: &TurnContext, response: &TurnResponse) -> usize {
+    let Some(tags) = context.tags.as_deref() else {
+        return 0;
+    };
+    let actions = response.actions.iter();
+    let children = actions.filter(|it| matches!(it.action, Action::CreateChild { .. }));
+    match children.count() {
+        0 => 0,
+        // They are in the parent's history, and in the message to the child.
+        children => COPIES * children * 2 * tags_size(Some(tags)),
+    }
 }
 
 /// Returns the memory that the command with this batch needs, in bytes.

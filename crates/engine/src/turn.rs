@@ -7,7 +7,6 @@ mod entities;
 mod mismatch;
 mod response;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -234,7 +233,7 @@ impl<'a> Decision<'a> {
                     version: version.map(Into::into),
                     input,
                     scheduled_start: None,
-                    tags: merged(self.context.tags.as_deref(), tags),
+                    tags: merged(self.context.tags.as_ref(), tags),
                     parent: None,
                     parent_trace: trace,
                     request_fingerprint: 0,
@@ -434,8 +433,12 @@ pub(crate) fn impossible_child(
     Some(event::child_failed(at, id, &failure))
 }
 
-fn merged(parent: Option<&Tags>, child: Tags) -> Option<Arc<Tags>> {
-    let mut tags: BTreeMap<String, String> = parent.cloned().unwrap_or_default();
+/// Returns the tags of a child. Children without tags of their own share those of their parent.
+fn merged(parent: Option<&Arc<Tags>>, child: Tags) -> Option<Arc<Tags>> {
+    if child.is_empty() {
+        return parent.filter(|it| !it.is_empty()).cloned();
+    }
+    let mut tags = parent.map(|it| Tags::clone(it)).unwrap_or_default();
     tags.extend(child);
-    (!tags.is_empty()).then(|| Arc::new(tags))
+    Some(Arc::new(tags))
 }

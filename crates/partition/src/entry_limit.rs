@@ -59,6 +59,13 @@ pub(crate) fn excess(config: &Config, needed: usize) -> Option<String> {
     })
 }
 
+/// Returns whether a turn waits for the others of its kind on this node, because its children inherit tags that need this much memory.
+/// The budget for messages does not limit the number of such turns, since their messages are small.
+pub(crate) fn must_be_alone(config: &Config, inherited: usize) -> bool {
+    let max = config.entry_memory_max;
+    inherited > max / 32 && inherited <= max
+}
+
 /// Returns the encoded `TaskFailureDetails` for a batch that needs too much memory; `None` if it fits.
 pub(crate) fn batch_failure(config: &Config, batch: &CompleteBatch) -> Option<Bytes> {
     let message = excess(config, footprint::of_batch(batch))?;

@@ -30,6 +30,8 @@ pub(crate) struct NodeContext {
     pub(crate) tokens: Tokens,
     /// See [`crate::Memory::waiting`].
     pub(crate) waiting_memory: Budget,
+    /// Held by the turn that [must be alone](crate::entry_limit::must_be_alone), until it is committed.
+    pub(crate) large_turn: tokio::sync::Mutex<()>,
     /// Weak, because streams refer to partitions.
     pub(crate) worker_streams: WeakWorkerStreams,
     pub(crate) task_queues: TaskQueues,

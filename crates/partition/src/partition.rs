@@ -439,12 +439,19 @@ impl Partition {
             return Ok(true);
         };
         warn_of_invalid_targets(&lease.context.key, &response);
-        let randomness = self.shared.node.randomness.clone();
+        let node = &self.shared.node;
+        let inherited = footprint::of_inherited_tags(&lease.context, &response);
+        let _alone = match entry_limit::must_be_alone(&node.config, inherited) {
+            true => Some(Box::pin(node.large_turn.lock()).await),
+            false => None,
+        };
         let now = self.shared.now_in_hub(lease.context.key.hub);
-        let turn = decide(&lease.context, response, now, &mut || {
-            fresh_execution(&*randomness)
+        let failed = self.fail_if_too_large(&lease.context, inherited, now.at);
+        let turn = failed.unwrap_or_else(|| {
+            let mut fresh = || fresh_execution(&*node.randomness);
+            let turn = decide(&lease.context, response, now, &mut fresh);
+            self.within_limits(&lease.context, turn, now.at)
         });
-        let turn = self.within_limits(&lease.context, turn, now.at);
         let (hub, is_early) = (turn.key.hub, turn.early.is_some());
         let command = Command::CompleteTurn(Box::new(turn));
         let is_applied = self

@@ -155,6 +155,7 @@ impl Partitions {
                 randomness: setup.randomness.clone(),
                 tokens: Tokens::new(&setup.token_key),
                 waiting_memory: memory.waiting.clone(),
+                large_turn: tokio::sync::Mutex::default(),
                 worker_streams: worker_streams.downgrade(),
                 task_queues: TaskQueues::default(),
                 code_mismatches: CodeMismatches::default(),

@@ -55,6 +55,9 @@ commits the change: about 10 times the size of the payloads and tags, and 20 tim
 With 2 GiB, a turn can have the 64 MiB of payloads that `limits.message` allows. The partition leader decides, so give all nodes the
 same `memory.limit`.
 
+The tags that sub-orchestrations inherit count once for each of them. With 2 GiB, one turn can start about 1,200 sub-orchestrations that
+inherit 64 KiB of tags, or 10,000 that inherit 6 KiB. Start larger groups over several turns.
+
 ## Events removed by rewinds
 
 An instance keeps the [events that its last 20 rewinds removed](../develop/rewinding.md#viewing-removed-steps), up to a total of

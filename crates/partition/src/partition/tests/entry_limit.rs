@@ -68,6 +68,23 @@ async fn a_turn_that_needs_too_much_memory_fails_and_starts_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn inherited_tags_count_for_each_child() {
+    let tags = Arc::new(Tags::from([("note".to_owned(), "x".repeat(10_000))]));
+    for (count, fits) in [(10, true), (1_000, false)] {
+        let node = small_node().await;
+        let mut start = creation_for("a", None);
+        if let Command::CreateInstance(create) = &mut start {
+            create.creation.tags = Some(tags.clone());
+        }
+        node.partition().propose(start).await.expect("committed");
+        let parent = take_turn(&node, children(count, 0)).await;
+        assert_eq!(has_failed_for_memory(&parent), !fits);
+        let inherited = view(&node, "child 0").await.and_then(|it| it.tags);
+        assert_eq!(inherited, fits.then(|| tags.clone()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_termination_is_rejected_only_for_the_size_of_its_output() {
     let node = small_node().await;
     node.create("a").await;
