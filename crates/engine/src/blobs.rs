@@ -255,7 +255,7 @@ pub(crate) fn in_history(
                 .extend(parent.clone());
         }
     }
-    let (rows, history) = (instance.execution.clone(), instance.history.clone());
+    let (rows, history) = (instance.history_rows().clone(), instance.history.clone());
     // One run at a time, because the whole history may not fit into memory.
     let mut fault = None;
     let sealed = (0..history.sealed).map_while(|number| {

@@ -405,13 +405,13 @@ pub fn committed_history(
         return Ok(None);
     };
     let tail = instance.history.tail.clone();
-    let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
+    let (rows, sealed) = (instance.history_rows().clone(), instance.history.sealed);
     if sealed == 0 {
         return Ok(Some(tail));
     }
     let mut runs = Vec::with_capacity(sealed as usize + tail.len());
     for number in 0..sealed {
-        runs.push(tables.history(key, &execution, number)?);
+        runs.push(tables.history(key, &rows, number)?);
     }
     runs.extend(tail);
     Ok(Some(runs))

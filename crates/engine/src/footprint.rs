@@ -10,18 +10,26 @@ use bytes::Bytes;
 use crate::command::{
     ActivityDraft, Command, CompleteBatch, CompleteTurn, Ending, Outgoing, StateChange,
 };
+use crate::commands::rewind::{Effort, effort};
 use crate::dispatch::TurnContext;
 use crate::entity::CriticalSection;
 use crate::instance::Tags;
 use crate::key::InstanceKey;
 use crate::message::{ChildEnd, Creation, Message, MessageBody};
 use crate::read_budget::{ReadBudget, load_record};
+use crate::rewind::RewindOptions;
 use crate::tables::{TableFault, Tables};
 use crate::turn::{Action, TurnResponse};
 
 /// Number of copies of a command's bytes that can exist at once. The command, its entry and the log's buffer have one each. It is
 /// stored in up to two rows, such as a history and an activity, and each is encoded, put into a batch, and put into a write buffer.
 pub const COPIES: usize = 10;
+
+/// The same for bytes that are read from one row and written to another, without being in the log.
+const ROW_COPIES: usize = 5;
+
+/// Memory for each event of a history while a rewind analyzes it, in bytes.
+const ANALYZED_EVENT: usize = 768;
 
 /// Approximate size of a command, message or action without its payloads, in bytes.
 const REST: usize = 200;
@@ -44,6 +52,16 @@ pub fn estimate(tables: &mut dyn Tables, command: &Command) -> Result<usize, Tab
         Command::Once { command, .. } | Command::By { command, .. } => {
             return estimate(tables, command);
         }
+        Command::Rewind { key, reason, .. } => of_rewind(
+            effort(tables, key, &RewindOptions::default())?,
+            reason.as_ref(),
+        ),
+        Command::RewindWith {
+            key,
+            reason,
+            options,
+            ..
+        } => of_rewind(effort(tables, key, options)?, reason.as_ref()),
         Command::Restart { key, .. } => tables.instance(key)?.map_or(0, |it| {
             COPIES * (RECORD + len(it.input.as_ref()) + tags_size(it.tags.as_deref()))
         }),
@@ -64,13 +82,26 @@ pub fn estimate(tables: &mut dyn Tables, command: &Command) -> Result<usize, Tab
 pub fn depends_on_state(command: &Command) -> bool {
     match command {
         Command::Once { command, .. } | Command::By { command, .. } => depends_on_state(command),
-        Command::Restart { .. } => true,
+        Command::Rewind { .. } | Command::RewindWith { .. } | Command::Restart { .. } => true,
         Command::Terminate {
             output, recurse, ..
         } => *recurse && len(output.as_ref()) > SHORT_TEXT_MAX,
         Command::Cancel { request, .. } => len(request.reason.as_ref()) > SHORT_TEXT_MAX,
         _ => false,
     }
+}
+
+fn of_rewind(effort: Option<Effort>, reason: Option<&Bytes>) -> usize {
+    let Some(it) = effort else {
+        return 0;
+    };
+    let (children, their_events) = it.children;
+    // Outlines and runs exist as they were read, renumbered, and framed again.
+    let analysis = it.events * ANALYZED_EVENT + 3 * (it.outlines + it.largest_run);
+    // A child's input and tags go into two rows.
+    let rows = it.written + it.resumed + their_events;
+    let work = it.open * REST + children * (RECORD + len(reason));
+    analysis + ROW_COPIES * rows + COPIES * work
 }
 
 /// Returns the memory for passing a reason or output to the children of an instance.

@@ -21,6 +21,7 @@ pub mod wire;
 
 use bytes::{Bytes, BytesMut};
 pub use framing::{Frames, MalformedFrame, frame, framed_len};
+use longhaul_types::ExecutionId;
 use read::{Stored, read};
 
 /// Returns an ExecutionStarted event as clients of the SDKs are shown it, with id 0 instead of [`event::INBOUND`];
@@ -50,6 +51,9 @@ pub struct History {
     pub bytes: u64,
     /// Framed events after the sealed runs, a run per turn.
     pub tail: Vec<Bytes>,
+    /// The earlier execution under whose id the sealed runs are stored, if a rewind has left them there. Readers use
+    /// [`crate::Instance::history_rows`].
+    pub rows: Option<ExecutionId>,
 }
 
 impl History {

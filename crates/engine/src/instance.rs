@@ -339,6 +339,12 @@ impl InboxMessage {
 }
 
 impl Instance {
+    /// Returns the execution id under which the sealed runs of its history are stored.
+    #[must_use]
+    pub fn history_rows(&self) -> &ExecutionId {
+        self.history.rows.as_ref().unwrap_or(&self.execution)
+    }
+
     /// Returns the status that clients see: for an instance that has begun, a queued suspend or resume already counts.
     ///
     /// Source: the test suites of the SDKs poll the status, so that an immediate change is safe. A PENDING instance

@@ -11,6 +11,8 @@ use crate::instance::Status;
 use crate::key::InstanceKey;
 use crate::tables::{TableFault, Tables};
 
+const ROWS_PREFIX: &str = "rewind ";
+
 /// The recorded rewinds of an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rewinds {
@@ -59,7 +61,12 @@ impl RewindRecord {
     /// Returns the execution id under which the events are stored.
     #[must_use]
     pub fn rows(&self) -> ExecutionId {
-        ExecutionId::new(format!("rewind {}", self.number))
+        ExecutionId::new(format!("{ROWS_PREFIX}{}", self.number))
+    }
+
+    /// Returns whether a rewind may store its events under this id. Clients can choose such an id for an execution.
+    pub(crate) fn may_use(rows: &ExecutionId) -> bool {
+        rows.as_str().starts_with(ROWS_PREFIX)
     }
 
     /// Reads the events, in their original order.

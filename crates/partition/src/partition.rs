@@ -286,15 +286,16 @@ impl Partition {
                 (instance.execution.clone(), history.sealed, tail)
             };
             let mut runs = Vec::with_capacity(sealed as usize + tail.len());
-            // A long history has thousands of sealed runs, and they may be on disk. They never change, so the lock is
+            // A long history has thousands of sealed runs, and they may be on disk. They never change within an execution, so the lock is
             // released after each of them.
             for number in 0..sealed {
                 let mut tables = self.shared.tables();
                 let instance = tables.instance(key)?;
-                if instance.is_none_or(|instance| instance.execution != execution) {
+                let Some(instance) = instance.filter(|it| it.execution == execution) else {
                     break;
-                }
-                runs.push(tables.history(key, &execution, number)?);
+                };
+                let rows = instance.history_rows().clone();
+                runs.push(tables.history(key, &rows, number)?);
             }
             if runs.len() == sealed as usize {
                 runs.extend(tail);

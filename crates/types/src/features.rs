@@ -75,6 +75,8 @@ features! {
     Cancellation: 9, "cancel instances",
         "Requests to cancel an instance are rejected, and task queues cannot be uncancelable. A 0.5 node delivers the event \
          `longhaul.cancel` like any other, and so do all nodes if an orchestration sends it.";
+    RewindsInPlace: 9, "rewind a history without copying it",
+        "A rewind needs about five times the size of the history in memory, and is rejected if `memory.limit` is too low for that.";
 }
 
 /// The error for a request that needs a feature which not all nodes are known to have.

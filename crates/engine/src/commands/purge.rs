@@ -85,7 +85,7 @@ fn delete(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault
     let Some(existing) = context.tables.instance_outline(key)? else {
         return Ok(());
     };
-    let (execution, sealed) = (existing.execution.clone(), existing.history.sealed);
+    let (rows, sealed) = (existing.history_rows().clone(), existing.history.sealed);
     let has_list_rows = lists::has_rows(existing);
     let rewinds = existing.rewinds.clone();
     descendants::before_deletion(context, key)?;
@@ -93,7 +93,7 @@ fn delete(context: &mut Context<'_>, key: &InstanceKey) -> Result<(), TableFault
     if has_list_rows {
         lists::remove_all(context.tables, key)?;
     }
-    context.tables.remove_history(key, &execution, sealed);
+    context.tables.remove_history(key, &rows, sealed);
     removed::delete(context, key, rewinds.as_deref());
     context.tables.remove_instance(key);
     context

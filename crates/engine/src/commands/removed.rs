@@ -16,20 +16,40 @@ use crate::key::InstanceKey;
 use crate::removed::{RewindRecord, Rewinds};
 use crate::tables::TableFault;
 
-/// Records a rewind whose new history is already written. `old_events` is the history of `execution`, which had ended in `status`.
+/// The events that a rewind has removed, in order.
+#[derive(Default)]
+pub(crate) struct Removed {
+    /// The earlier ones, which exceed the size limit.
+    pub(crate) dropped: Vec<Bytes>,
+    pub(crate) recorded: Vec<Bytes>,
+}
+
+impl Removed {
+    /// Returns those of `old_events` that are missing from the new history, which is already written.
+    pub(crate) fn by_comparison(
+        context: &mut Context<'_>,
+        key: &InstanceKey,
+        old_events: &[Bytes],
+    ) -> Result<Self, TableFault> {
+        let history = committed_history(context.tables, key)?.expect("being rewound");
+        let (recorded, dropped) = split_at_limit(missing_from(history, old_events));
+        Ok(Self { dropped, recorded })
+    }
+}
+
+/// Records a rewind of `execution`, which had ended in `status`.
 ///
 /// Drops the oldest rewinds until the instance is within the limits.
 pub(crate) fn record(
     context: &mut Context<'_>,
     key: &InstanceKey,
     (execution, status): (&ExecutionId, Status),
-    old_events: &[Bytes],
+    removed: Removed,
 ) -> Result<(), TableFault> {
     if context.legacy().forgets_removed_events() {
         return Ok(());
     }
-    let history = committed_history(context.tables, key)?.expect("being rewound");
-    let (events, too_large) = split_at_limit(missing_from(history, old_events));
+    let (events, too_large) = (removed.recorded, removed.dropped);
     blobs::bury_removed(context, key, &too_large)?;
 
     let instance = context.tables.instance_mut(key)?.expect("being rewound");

@@ -31,7 +31,9 @@ pub(crate) mod calls;
 pub(crate) mod children;
 pub(crate) mod cut;
 pub(crate) mod failures;
+mod in_place;
 pub(crate) mod late;
+mod outline;
 mod past;
 pub(crate) mod plan;
 pub(crate) mod planned_child;
@@ -45,20 +47,23 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cut::Cut;
-use longhaul_types::{ExecutionId, limits};
+pub(crate) use in_place::Effort;
+use in_place::Layout;
+use longhaul_types::{ExecutionId, Timestamp, limits};
 use past::Past;
 
 use super::context::Context;
+use super::removed::Removed;
 use crate::command::Undo;
 use crate::dispatch::committed_history;
 use crate::effects::{Effect, Reply};
 use crate::history::{Frames, History, event, frame};
-use crate::instance::{Activity, InboxMessage, LateEvents, ParentLink, Status};
+use crate::instance::{Activity, InboxMessage, Instance, LateEvents, ParentLink, Status};
 use crate::key::InstanceKey;
 use crate::lists::{self, map, queue};
 use crate::message::Creation;
 use crate::rewind::{Obstacle, RewindOptions};
-use crate::tables::TableFault;
+use crate::tables::{TableFault, Tables};
 
 /// Rewinds an instance for a client.
 pub(crate) fn from_client(
@@ -89,6 +94,24 @@ pub(crate) fn from_client(
     rewind(context, key, execution, parent, reason, (options, undo))
 }
 
+/// Returns the work of [`from_client`]; `None` if it would change nothing. Reads the history, one run at a time.
+pub(crate) fn effort(
+    tables: &mut dyn Tables,
+    key: &InstanceKey,
+    options: &RewindOptions,
+) -> Result<Option<Effort>, TableFault> {
+    let instance = tables.instance(key)?;
+    let is_allowed =
+        |it: &&Instance| cut::check(it.effective_status(), it.never_ran(), options).is_ok();
+    let Some(status) = instance.filter(is_allowed).map(|it| it.status) else {
+        return Ok(None);
+    };
+    let is_in_place = in_place::applies(tables, key)?;
+    let (layout, outlines) = Layout::read(tables, key)?;
+    let cut = Cut::of(&outlines, status, options, tables.partition().level).ok();
+    Ok(cut.map(|cut| layout.effort(&outlines, &cut, is_in_place)))
+}
+
 /// Returns the reply for an obstacle.
 fn rejection(obstacle: Obstacle, options: &RewindOptions) -> Reply {
     match obstacle {
@@ -107,15 +130,23 @@ fn rewind(
     (options, undo): (&RewindOptions, Undo),
 ) -> Result<Reply, TableFault> {
     let (at, level) = (context.real, context.tables.partition().level);
-    let history = committed_history(context.tables, key)?.expect("the instance exists");
-    let events = unframed(key, history)?;
+    let (mut layout, mut events) = if in_place::applies(context.tables, key)? {
+        let (layout, outlines) = Layout::read(context.tables, key)?;
+        (Some(layout), outlines)
+    } else {
+        let history = committed_history(context.tables, key)?.expect("the instance exists");
+        (None, unframed(key, history)?)
+    };
     let status = context.tables.instance(key)?.expect("just read").status;
     let legacy = context.legacy();
     let old_cut = legacy.cut(&events, status, (options, undo));
-    let cut = match old_cut.unwrap_or_else(|| Cut::of(&events, status, options, level)) {
+    let mut cut = match old_cut.unwrap_or_else(|| Cut::of(&events, status, options, level)) {
         Ok(cut) => cut,
         Err(obstacle) => return Ok(rejection(obstacle, options)),
     };
+    if let Some(layout) = &mut layout {
+        layout.restore(context.tables, &mut events, &mut cut)?;
+    }
     super::descendants::before_rewind(context, key, parent)?;
     let mut late = take_leftovers(context, key, &events, &cut, options)?;
     super::cancel::before_rewind(context, key, (&events, &cut.indexes), &mut late)?;
@@ -157,18 +188,24 @@ fn rewind(
         past.remove_activities_without_input(&events);
     }
 
-    context.tables.remove_history(key, &old_execution, sealed);
-    let kept = past.kept(&events, |at, scheduled_start| {
+    let started = |at: Timestamp, scheduled_start: Option<Timestamp>| {
         // Only the first generation has a scheduled start.
         let started = Creation {
             scheduled_start,
             ..started.clone()
         };
         event::execution_started(at, &key.id, &started)
-    });
+    };
     let rewound = context.name_caller(event::execution_rewound(at, reason.as_deref()));
-    write_history(context, key, &execution, kept.chain([rewound]))?;
-    super::removed::record(context, key, (&old_execution, old_status), &events)?;
+    let removed = if let Some(layout) = layout {
+        layout.write(context, &past, started, &rewound)?
+    } else {
+        context.tables.remove_history(key, &old_execution, sealed);
+        let kept = past.kept(&events, started);
+        write_history(context, key, &execution, kept.chain([rewound]))?;
+        Removed::by_comparison(context, key, &events)?
+    };
+    super::removed::record(context, key, (&old_execution, old_status), removed)?;
 
     let instance = context.tables.instance_mut(key)?.expect("being rewound");
     instance.inbox.head.extend(late);

@@ -250,9 +250,9 @@ pub(crate) fn end_now(
         events.len() as u64,
         limits::HISTORY_SEAL_BYTES,
     );
-    let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
+    let (rows, sealed) = (instance.history_rows().clone(), instance.history.sealed);
     if let Some(run) = run {
-        context.tables.put_history(key, &execution, sealed - 1, run);
+        context.tables.put_history(key, &rows, sealed - 1, run);
     }
     context
         .effects

@@ -134,14 +134,18 @@ pub(crate) fn complete(
             .history
             .append(episode, events, limits::HISTORY_SEAL_BYTES),
     };
-    let sealed = instance.history.sealed;
+    let run = run.map(|run| {
+        (
+            instance.history_rows().clone(),
+            instance.history.sealed - 1,
+            run,
+        )
+    });
     if instance.custom_status != custom_status {
         blobs::bury_state(context, &key, custom_status.as_ref());
     }
-    if let Some(run) = run {
-        context
-            .tables
-            .put_history(&key, &execution, sealed - 1, run);
+    if let Some((rows, number, run)) = run {
+        context.tables.put_history(&key, &rows, number, run);
     }
 
     if !carried.is_empty() {
@@ -529,13 +533,13 @@ fn renew(
     map::clear::<Timer>(context.tables, key)?;
     descendants::before_new_generation(context, key)?;
     let instance = context.tables.instance_mut(key)?.expect("just changed");
-    let sealed = instance.history.sealed;
+    let (rows, sealed) = (instance.history_rows().clone(), instance.history.sealed);
     instance.execution = execution;
     instance.input = input;
     instance.history = History::default();
     instance.rewound = false;
     instance.handover = None;
     instance.trace = None;
-    context.tables.remove_history(key, &old_execution, sealed);
+    context.tables.remove_history(key, &rows, sealed);
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod children;
 mod events;
 mod handover;
+mod in_place;
 mod reopening;
 mod stage;
 
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use longhaul_engine::command::Undo;
 use longhaul_engine::history::event;
 use longhaul_engine::turn::Action;
-use longhaul_engine::{Command, Reply, Status, dispatch};
+use longhaul_engine::{Command, FeatureLevel, Reply, Status, dispatch};
 use longhaul_types::limits;
 
 use crate::support::{Cluster, decode_framed, kind_name};
@@ -53,8 +54,9 @@ fn failed_after(events: usize) -> Cluster {
 }
 
 #[test]
-fn a_history_of_several_rows_is_written_anew_under_the_new_execution() {
+fn during_an_upgrade_a_history_of_several_rows_is_written_anew_under_the_new_execution() {
     let mut cluster = failed_after(7);
+    cluster.set_level(FeatureLevel::BASELINE);
     let before = cluster.history("long");
     let old = cluster.live("long").execution.clone();
     assert!(cluster.live("long").history.sealed > 1);

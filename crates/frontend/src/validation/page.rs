@@ -50,6 +50,7 @@ commits the change: about 10 times the size of the payloads and tags, and 20 tim
 |---|---|
 | A turn | The orchestration fails with `ResultTooLarge`. Raise `memory.limit`, and then rewind it. |
 | An entity batch | The operations run again one at a time. If one is still too large, a call fails, and a signal is held. |
+| A rewind | The request is rejected with `RESOURCE_EXHAUSTED`. |
 | Terminating or canceling many sub-orchestrations with an output or reason above 1 KiB | The request is rejected with `RESOURCE_EXHAUSTED`. |
 
 With 2 GiB, a turn can have the 64 MiB of payloads that `limits.message` allows. The partition leader decides, so give all nodes the
@@ -57,6 +58,9 @@ same `memory.limit`.
 
 The tags that sub-orchestrations inherit count once for each of them. With 2 GiB, one turn can start about 1,200 sub-orchestrations that
 inherit 64 KiB of tags, or 10,000 that inherit 6 KiB. Start larger groups over several turns.
+
+A rewind needs memory for the turns from which it removes steps, and for the inputs of the work that it resumes. The payloads in the rest
+of the history don't count.
 
 ## Events removed by rewinds
 

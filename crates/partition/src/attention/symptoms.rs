@@ -190,11 +190,11 @@ impl Symptoms {
         let has_own_events = instance.dialect != Dialect::ClassicFramework;
         let canceled = cancellation_flag(instance);
         let is_idle = instance.activities.is_empty() && instance.children.is_empty();
-        let (execution, sealed) = (instance.execution.clone(), instance.history.sealed);
+        let (rows, sealed) = (instance.history_rows().clone(), instance.history.sealed);
         let mut runs = instance.history.tail.clone();
         let is_known = self.flags.contains_key(key) || self.entity_waits.contains(key);
         for number in (sealed.saturating_sub(RUNS_MAX)..sealed).rev() {
-            runs.insert(0, tables.history(key, &execution, number)?);
+            runs.insert(0, tables.history(key, &rows, number)?);
             if number + 1 == sealed && !is_known && !may_need_attention(&runs) {
                 break;
             }

@@ -149,7 +149,7 @@ fn from_wire(instance: wire::Instance) -> Result<Instance, Corrupt> {
         },
         lineage: instance.lineage.map(lineage::from_wire).transpose()?,
         locks: keyed(instance.locks.into_iter().map(held), "locks")?,
-        history: history(required(instance.history, "history")?),
+        history: history(required(instance.history, "history")?)?,
         rewinds: instance.rewinds.map(rewinds_from_wire).transpose()?,
         rewound: instance.rewound,
         replay_pending: instance.kicked,
@@ -274,14 +274,20 @@ fn history_to_wire(history: &History) -> wire::History {
         events: history.events,
         bytes: history.bytes,
         tail: history.tail.clone(),
+        rows_execution_id: history.rows.as_ref().map(execution_to_wire),
     }
 }
 
-fn history(history: wire::History) -> History {
-    History {
+fn history(history: wire::History) -> Result<History, Corrupt> {
+    Ok(History {
         sealed: history.sealed,
         events: history.events,
         bytes: history.bytes,
         tail: history.tail,
-    }
+        rows: history
+            .rows_execution_id
+            .as_ref()
+            .map(execution)
+            .transpose()?,
+    })
 }

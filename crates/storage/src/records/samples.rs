@@ -181,6 +181,7 @@ pub(crate) fn instance() -> Instance {
             events: 40,
             bytes: 70_000,
             tail: vec![event("one run"), event("another run")],
+            rows: None,
         },
         locks: BTreeMap::new(),
         rewinds: None,

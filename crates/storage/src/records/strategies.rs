@@ -250,8 +250,10 @@ fn any_history() -> impl Strategy<Value = History> {
         any::<u64>(),
         any::<u64>(),
         vec(any_bytes(), 0..3),
+        proptest::option::of(any_execution()),
     )
-        .prop_map(|(sealed, events, bytes, tail)| History {
+        .prop_map(|(sealed, events, bytes, tail, rows)| History {
+            rows,
             sealed,
             events,
             bytes,

@@ -163,7 +163,7 @@ impl Prefetched {
 fn sealed_runs(key: &InstanceKey, record: &Record) -> Vec<RunKey> {
     record.as_instance().map_or_else(Vec::new, |instance| {
         let rewinds = instance.rewinds.iter().flat_map(|it| &it.kept);
-        let mut histories = vec![(instance.execution.clone(), instance.history.sealed)];
+        let mut histories = vec![(instance.history_rows().clone(), instance.history.sealed)];
         histories.extend(rewinds.map(|it| (it.rows(), it.runs)));
         let runs = histories.iter().flat_map(|(execution, count)| {
             (0..*count).map(move |number| RunKey::new(key, execution, number))

@@ -244,15 +244,30 @@ impl Past {
         events: &'a [Bytes],
         started: impl Fn(Timestamp, Option<Timestamp>) -> Bytes + 'a,
     ) -> impl Iterator<Item = Bytes> + 'a {
-        events.iter().enumerate().filter_map(move |(index, event)| {
-            if self.removed.contains(&index) {
-                return None;
-            }
-            Some(match self.started {
-                Some((it, at, scheduled)) if it == index => started(at, scheduled),
-                _ => event.clone(),
-            })
+        let events = events.iter().enumerate();
+        events.filter_map(move |(index, event)| self.keep(index, event, &started))
+    }
+
+    /// Does the same for the event at one index.
+    pub(super) fn keep(
+        &self,
+        index: usize,
+        event: &Bytes,
+        started: &impl Fn(Timestamp, Option<Timestamp>) -> Bytes,
+    ) -> Option<Bytes> {
+        (!self.is_removed(index)).then(|| match self.started {
+            Some((it, at, scheduled)) if it == index => started(at, scheduled),
+            _ => event.clone(),
         })
+    }
+
+    pub(super) fn is_removed(&self, index: usize) -> bool {
+        self.removed.contains(&index)
+    }
+
+    /// Returns whether [`Past::keep`] removes or replaces the event at an index.
+    pub(super) fn changes(&self, index: usize) -> bool {
+        self.is_removed(index) || self.started.is_some_and(|(it, ..)| it == index)
     }
 }
 

@@ -56,7 +56,7 @@ impl QuerySnapshot {
         let history = &instance.history;
         let mut runs = Vec::new();
         for number in history.sealed.saturating_sub(runs_max)..history.sealed {
-            let run = RunKey::new(key, &instance.execution, number);
+            let run = RunKey::new(key, instance.history_rows(), number);
             runs.push(self.runs.get(&*self.rows, &run)?);
         }
         *bytes += runs.iter().map(Bytes::len).sum::<usize>();
