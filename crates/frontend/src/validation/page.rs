@@ -51,7 +51,7 @@ commits the change: about 10 times the size of the payloads and tags, and 20 tim
 | A turn | The orchestration fails with `ResultTooLarge`. Raise `memory.limit`, and then rewind it. |
 | An entity batch | The operations run again one at a time. If one is still too large, a call fails, and a signal is held. |
 | A rewind | The request is rejected with `RESOURCE_EXHAUSTED`. |
-| Terminating or canceling many sub-orchestrations with an output or reason above 1 KiB | The request is rejected with `RESOURCE_EXHAUSTED`. |
+| Terminating or canceling a parent with an output or reason above 1 KiB | The request is rejected with `RESOURCE_EXHAUSTED`. |
 
 With 2 GiB, a turn can have the 64 MiB of payloads that `limits.message` allows. The partition leader decides, so give all nodes the
 same `memory.limit`.
