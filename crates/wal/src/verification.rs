@@ -20,6 +20,8 @@ use crate::volume::{Volume, failed};
 pub struct Verification {
     /// Earlier segments are done.
     segment: u64,
+    /// The newest segment when the pass began. It ends there, because the log may grow faster than it is verified.
+    end: Option<u64>,
     /// The offset of the next batch in that segment, and the position of the log before it.
     next: Option<(u64, Position)>,
 }
@@ -27,8 +29,8 @@ pub struct Verification {
 impl Verification {
     /// Returns the segment to continue with, or `None` if no sealed one is left. `in_use` is ascending.
     pub(crate) fn choose_segment(&mut self, in_use: &[u64]) -> Option<u64> {
-        let (_newest, sealed) = in_use.split_last()?;
-        let segment = *sealed.iter().find(|seq| **seq >= self.segment)?;
+        let left = self.segment..*self.end.get_or_insert(*in_use.last()?);
+        let segment = *in_use.iter().find(|seq| left.contains(*seq))?;
         if segment != self.segment {
             (self.segment, self.next) = (segment, None);
         }

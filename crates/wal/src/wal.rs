@@ -216,7 +216,7 @@ impl Wal {
         self.shared.is_scrubbing.load(Ordering::Acquire)
     }
 
-    /// Continues a pass over the sealed segments, which are all except the newest. Reads whole
+    /// Continues a pass over the segments that were sealed when it began. Reads whole
     /// batches of one segment from the disk until it has `bytes_max` bytes, and checks them as a
     /// start does. Returns true once the pass is complete. Blocks, but does not delay the writer.
     ///

@@ -75,6 +75,20 @@ fn segments_that_are_freed_during_a_pass_are_not_damage() {
 }
 
 #[test]
+fn a_pass_ends_although_the_log_grows_faster() {
+    let files = SimFiles::new();
+    let (mut node, _) = filled(&files);
+    let mut pass = Verification::default();
+    let has_ended = (0..200).any(|step| {
+        for index in 24 + 2 * step..26 + 2 * step {
+            node.append(A, entries(index..index + 1, 900));
+        }
+        node.wal.verify(&mut pass, 1).expect("intact")
+    });
+    assert!(has_ended);
+}
+
+#[test]
 fn a_read_that_fails_its_checksum_is_reported() {
     let files = SimFiles::new();
     let (node, reported) = filled(&files);
