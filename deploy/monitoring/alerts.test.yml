@@ -498,7 +498,7 @@ tests:
                 The other replicas keep serving, and the node's log names the affected partitions. Stop the node, empty
                 its data directory, and start it again. It rejoins as a new node.
 
-  - name: a replica stays damaged
+  - name: a replica and a log stay damaged
     interval: 1m
     input_series:
       - series: longhaul_replica_damaged{instance="n1:9090", partition="3", file="000012.blob"}
@@ -506,18 +506,26 @@ tests:
       # This one is rebuilt.
       - series: longhaul_replica_damaged{instance="n2:9090", partition="4", file="000007.sst"}
         values: 1 1 0x10
+      - series: longhaul_node_damaged{instance="n3:9090", file="/data/wal"}
+        values: 1x12
     alert_rule_test:
-      - alertname: LonghaulReplicaDamaged
+      - alertname: LonghaulFileDamaged
         eval_time: 9m
-      - alertname: LonghaulReplicaDamaged
+      - alertname: LonghaulFileDamaged
         eval_time: 11m
         exp_alerts:
           - exp_labels: { severity: critical, instance: "n1:9090", partition: "3", file: "000012.blob" }
             exp_annotations:
-              summary: "The replica of partition 3 on n1:9090 is damaged"
+              summary: "A file on n1:9090 is damaged"
               description: >-
-                The node has not rebuilt it from an intact replica yet. `longhaul cluster health` names the file and
-                says why.
+                The node has not rebuilt its data from the other nodes yet. `longhaul cluster health` names the file
+                and says why.
+          - exp_labels: { severity: critical, instance: "n3:9090", file: "/data/wal" }
+            exp_annotations:
+              summary: "A file on n3:9090 is damaged"
+              description: >-
+                The node has not rebuilt its data from the other nodes yet. `longhaul cluster health` names the file
+                and says why.
 
   - name: a replica cannot be started for two minutes
     interval: 10s

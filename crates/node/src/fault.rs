@@ -25,7 +25,7 @@ pub struct FaultHandler {
     on_outdated: Handle,
     /// Whether the node has this process to itself.
     may_restart: bool,
-    /// Damage that the log has reported.
+    /// Damage that the log or the store has reported, and that only a rejoin repairs.
     damage: Arc<Mutex<Option<Damage>>>,
 }
 

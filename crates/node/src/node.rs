@@ -159,6 +159,7 @@ impl Node {
             finalization::note_release(config, data)?;
             let files = Files::open(config, data, &member, machine, Some(readiness)).await?;
             recovery::prepare(&files, data.state_dir(), machine);
+            rejoin::watch_metadata(&files, data, machine);
             check_log(&files.wal)?;
             data.note_log()?;
             // The next step may wait for the cluster, and for free disk space. Probes see which of the two it is.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! a failed start (damage.rs) ─┬─► the process restarts ─► waits for a member's confirmation (confirmation.rs)
-//! a fault of the open log ────┘   ─► sets its data aside ─► joins as a new node ─► deletes that data once it is rebuilt (jobs.rs)
+//! damaged log or metadata ────┘   ─► sets its data aside ─► joins as a new node ─► deletes that data once it is rebuilt (jobs.rs)
 //! ```
 //!
 //! The restart ends everything that the old node had begun. The new process opens neither log nor links until it has a new
@@ -27,6 +27,7 @@ pub(crate) use self::damage::Damage;
 pub use self::health::DamageHealth;
 pub(crate) use self::jobs::start_jobs;
 use crate::data_dir::{DataDir, RejoinRecord};
+use crate::files::Files;
 use crate::machine::Machine;
 use crate::node::NodeSetup;
 use crate::readiness::NotReady;
@@ -35,7 +36,7 @@ use crate::{full_disk, membership};
 /// Pause between two requests for a confirmation.
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Timeout of such a request, for which a member makes two calls to the meta group and one to each partition.
+/// Timeout of such a request, for which a member makes three calls to the meta group and one to each partition.
 const ASK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often a node rejoins without finishing a rebuild before it gives up on its disk.
@@ -64,6 +65,16 @@ pub(crate) fn after_failed_start(
     }
     machine.on_fault.restart_with(&damage);
     error
+}
+
+/// Makes damage to the node's metadata in the store count like damage to its log.
+pub(crate) fn watch_metadata(files: &Files, data: &DataDir, machine: &Machine) {
+    let (on_fault, directory) = (machine.on_fault.clone(), data.identity().directory);
+    files
+        .store
+        .on_metadata_damage(Box::new(move |file, problem| {
+            on_fault.note_damage(Some(Damage::new(directory, file, &problem)));
+        }));
 }
 
 /// If the directory is known to be damaged, waits until the cluster can do without its data, and makes it that of a new node.
@@ -176,7 +187,7 @@ impl Cluster {
         Damage { file, problem, .. }: &Damage,
         calls: &dyn FormationTransport,
     ) -> Vec<Peer> {
-        const WAITING: &str = "the node rejoins as a new one once another node confirms that every partition has a quorum without it";
+        const WAITING: &str = "the node rejoins as a new one once another node confirms that every partition has a quorum and an intact replica without it";
         let node = setup.config.node_name();
         let report = DamageReport {
             cluster_id: self.id,

@@ -9,6 +9,7 @@ use longhaul_partition::Clock;
 use longhaul_proto::admin::v1::{Finding, Severity};
 use longhaul_storage::Scrub;
 use longhaul_types::Timestamp;
+use longhaul_wal::Verification;
 use metrics::gauge;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -110,14 +111,16 @@ impl Scrubs {
         }
     }
 
-    /// Makes one pass, and records its end.
+    /// Makes one pass over the log and the state, and records its end.
     async fn scrub(
         &self,
         pass: Box<dyn Scrub>,
         files: &Files,
         clock: &dyn Clock,
     ) -> anyhow::Result<()> {
+        let of_log = verify_log(files).await;
         verify_state(pass, files).await.context("the state")?;
+        of_log.context("the log")?;
         let (store, now) = (files.store.clone(), clock.now());
         let note = move || store.put_node_fact(SCRUBBED_FACT, &now.seconds.to_be_bytes());
         files.blocking.run(note).await??;
@@ -128,6 +131,22 @@ impl Scrubs {
     fn show(&self, completed: Option<Timestamp>) {
         self.0.lock().completed = completed;
         gauge!(SCRUBBED).set(Duration::from_millis(self.last_ms()));
+    }
+}
+
+/// The log reports damage itself, and the node then [rejoins](crate::rejoin).
+async fn verify_log(files: &Files) -> anyhow::Result<()> {
+    let mut pass = Verification::default();
+    loop {
+        let wal = files.wal.clone();
+        let step = move || (wal.verify(&mut pass, STEP_BYTES as u64), pass);
+        let (outcome, rest) = files.blocking.run(step).await?;
+        match outcome {
+            Ok(true) => return Ok(()),
+            Err(error) if error.damaged_file().is_none() => return Err(error.into()),
+            Ok(false) | Err(_) => pass = rest,
+        }
+        sleep(STEP_PAUSE).await;
     }
 }
 

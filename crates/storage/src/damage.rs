@@ -1,6 +1,7 @@
 //! Damage to the files of a partition replica, and the scrub that looks for it.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use longhaul_engine::tables::TableFault;
 
@@ -16,6 +17,9 @@ pub struct Damage {
     pub files: BTreeSet<String>,
 }
 
+/// Called with a damaged file of the node's own metadata, or its directory if the file is not known, and with the error.
+pub type OnMetadataDamage = Box<dyn Fn(&Path, &str) + Send + Sync>;
+
 /// One pass over all files of a store. Damage that it finds is recorded like that which any other read meets.
 pub trait Scrub: Send {
     /// Reads and verifies about `bytes` more bytes. Returns whether there is more to read. Blocks.
@@ -29,4 +33,18 @@ pub trait Scrub: Send {
 #[must_use]
 pub fn says_damaged(error: &str) -> bool {
     error.contains(DAMAGED)
+}
+
+/// Returns whether an error of RocksDB means that stored bytes are lost. Its C interface returns nothing but the text.
+#[must_use]
+pub fn means_damage(error: &str) -> bool {
+    // RocksDB also reports a table file that it may not open as a corruption.
+    match error.split_once("IO error: ") {
+        Some((_, cause)) => {
+            let is_read = cause.starts_with("While pread") || cause.starts_with("While reading");
+            let is_unreadable = is_read && cause.contains("Input/output error");
+            is_unreadable || cause.starts_with("No such file or directory")
+        }
+        None => error.contains("Corruption: "),
+    }
 }

@@ -32,7 +32,7 @@ pub mod transfer;
 mod waiting;
 
 pub use config::Config;
-pub use damage::{Damage, Scrub, says_damaged};
+pub use damage::{Damage, OnMetadataDamage, Scrub, means_damage, says_damaged};
 pub use division::{Division, Whole};
 pub use fault::is_full;
 pub use mem::MemStore;

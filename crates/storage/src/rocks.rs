@@ -43,7 +43,7 @@ pub use rows::RocksRows;
 
 use crate::chunks::{ChunkedStaging, Chunking};
 use crate::config::Config;
-use crate::damage::{Damage, Scrub};
+use crate::damage::{Damage, OnMetadataDamage, Scrub};
 use crate::fault::fault;
 use crate::rows::{Halves, OnFullDisk, Rows, StagedRows, Store};
 use blob_files::BlobFiles;
@@ -276,6 +276,10 @@ impl Store for RocksStore {
 
     fn on_damage(&self, notify: Box<dyn Fn() + Send + Sync>) {
         self.database.marks.listen(notify);
+    }
+
+    fn on_metadata_damage(&self, report: OnMetadataDamage) {
+        self.database.marks.listen_for_metadata(report);
     }
 
     fn locate_damage(&self, partition: PartitionId) {

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use longhaul_engine::tables::TableFault;
 use longhaul_types::PartitionId;
 
-use crate::damage::{Damage, Scrub};
+use crate::damage::{Damage, OnMetadataDamage, Scrub};
 
 /// A key and its value.
 pub type Row = (Bytes, Bytes);
@@ -213,6 +213,10 @@ pub trait Store: Send + Sync {
 
     /// Sets the function that is called, from any thread, after either of these two has changed. Only the first call has an effect.
     fn on_damage(&self, _notify: Box<dyn Fn() + Send + Sync>) {}
+
+    /// Sets the function that is called when a read, a compaction or the scrub meets damage in the node's own metadata, before the
+    /// error is returned. Only the first call has an effect.
+    fn on_metadata_damage(&self, _report: OnMetadataDamage) {}
 
     /// Looks for the damaged files of a partition, unless some are known. Blocks for a long time.
     fn locate_damage(&self, _partition: PartitionId) {}

@@ -91,15 +91,15 @@ groups:
             If another replica fails, the partition has to wait for this one. Find the node with the lowest nonzero
             `longhaul_partition_applied_index`, and check for a slow disk or network.
 
-      - alert: LonghaulReplicaDamaged
-        expr: longhaul_replica_damaged > 0
+      - alert: LonghaulFileDamaged
+        expr: longhaul_replica_damaged > 0 or longhaul_node_damaged > 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "The replica of partition {{ $labels.partition }} on {{ $labels.instance }} is damaged"
+          summary: "A file on {{ $labels.instance }} is damaged"
           description: >-
-            The node has not rebuilt it from an intact replica yet. `longhaul cluster health` names the file and says
-            why.
+            The node has not rebuilt its data from the other nodes yet. `longhaul cluster health` names the file and
+            says why.
 
       - alert: LonghaulReplicaDiverged
         expr: longhaul_replicas_diverged > 0

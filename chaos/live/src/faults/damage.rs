@@ -25,8 +25,8 @@ use crate::{
 
 /// How many files a round damages at most, and how often a node is asked to flush.
 const ATTEMPTS: usize = 5;
-/// How long a node may take to log damage after it has met it.
-const LOGGED_WITHIN: Duration = Duration::from_secs(1);
+/// How long a node may take to log damage after it has met it. It checks for that of its log or metadata once a second.
+const LOGGED_WITHIN: Duration = Duration::from_secs(3);
 const SCRUBBED_WITHIN: Duration = Duration::from_secs(120);
 const REPAIRED_WITHIN: Duration = Duration::from_secs(60);
 const STOPS_WITHIN: Duration = Duration::from_secs(30);

@@ -2,7 +2,7 @@
 //!
 //! Nothing is concluded from remembered state. The meta group and each partition serve a read that needs a round trip to a
 //! majority, while the damaged member is silent. So each of them has a leader with all acknowledged entries, and a quorum that can
-//! add a replica.
+//! add a replica. Which replicas are damaged is known from the controller's last pass.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use longhaul_cluster::controller::Contact;
 use longhaul_cluster::formation::{DamageReport, Peer, RebuildCheck};
 use longhaul_cluster::meta::{Meta, MetaStatus, SILENCE, Unavailable};
 use longhaul_routing::Router;
-use longhaul_types::NodeId;
+use longhaul_types::{NodeId, PartitionId};
 
 use super::DamageHealth;
 
@@ -29,23 +29,18 @@ pub(super) struct Quorums {
 }
 
 impl Quorums {
-    /// Checks that every partition has a leader and a quorum now.
-    pub(super) async fn check_partitions(&self) -> Result<(), String> {
-        let lacking = self.router.without_quorum(READ_TIMEOUT).await;
-        let lacking = Vec::from_iter(lacking.iter().map(ToString::to_string));
-        match &lacking[..] {
-            [] => Ok(()),
-            [one] => Err(format!("partition {one} has no quorum")),
-            all => Err(format!("partitions {} have no quorum", all.join(", "))),
-        }
+    /// Checks that every partition has a leader, a quorum and an intact replica on a running node now.
+    pub(super) async fn check_partitions(&self, catalog: &Catalog) -> Result<(), String> {
+        check_none_lacks("quorum", self.router.without_quorum(READ_TIMEOUT).await)?;
+        let status = self.meta.leader_status().await.map_err(no_quorum)?;
+        check_intact(catalog.map.all(), &status, None)
     }
 
     async fn check(&self, report: &DamageReport) -> Result<Arc<Catalog>, String> {
-        let no_quorum = |_: Unavailable| "the meta group has no quorum".to_owned();
         let catalog = self.meta.read().await.map_err(no_quorum)?;
         let status = self.meta.leader_status().await.map_err(no_quorum)?;
         check_member(&catalog, &status, report)?;
-        self.check_partitions().await?;
+        self.check_partitions(&catalog).await?;
         Ok(catalog)
     }
 
@@ -73,6 +68,41 @@ impl RebuildCheck for Quorums {
         }
         .boxed()
     }
+}
+
+fn no_quorum(_: Unavailable) -> String {
+    "the meta group has no quorum".to_owned()
+}
+
+/// Fails if any partitions lack `what`, and names them.
+fn check_none_lacks(
+    what: &str,
+    lacking: impl IntoIterator<Item = PartitionId>,
+) -> Result<(), String> {
+    let lacking = Vec::from_iter(lacking.into_iter().map(|id| id.to_string()));
+    match &lacking[..] {
+        [] => Ok(()),
+        [one] => Err(format!("partition {one} has no {what}")),
+        all => Err(format!("partitions {} have no {what}", all.join(", "))),
+    }
+}
+
+/// Checks that each of `partitions` is known to have an intact voter on a running node other than `without`.
+pub(super) fn check_intact(
+    partitions: impl Iterator<Item = PartitionId>,
+    status: &MetaStatus,
+    without: Option<NodeId>,
+) -> Result<(), String> {
+    let lacking = partitions.filter(|id| {
+        !status.groups.get(id).is_some_and(|group| {
+            group.voters.iter().any(|voter| {
+                Some(*voter) != without
+                    && matches!(status.contacts.get(voter), Some(Contact::Up(_)))
+                    && !group.damaged.contains(voter)
+            })
+        })
+    });
+    check_none_lacks("intact replica on a running node", lacking)
 }
 
 /// Checks that the cluster still wants the damaged node, and that no process of that name can be part of a quorum.
@@ -125,7 +155,10 @@ pub(super) fn is_rebuilt(catalog: &Catalog, node: NodeId) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use longhaul_cluster::catalog::{Addresses, ClusterSpec, Command, Join};
+    use longhaul_cluster::controller::Group;
     use longhaul_types::PartitionCount;
 
     use super::*;
@@ -197,6 +230,33 @@ mod tests {
         ));
         assert!(!can_spare(&catalog(1), &status([UP; 3]), NodeId(1)));
         assert!(can_spare(&catalog(1), &status([UP; 3]), NodeId(2)));
+    }
+
+    #[test]
+    fn a_partition_needs_an_intact_replica_on_another_running_node() {
+        let id = PartitionId(0);
+        let check = |status: &MetaStatus, without| check_intact([id].into_iter(), status, without);
+        assert!(check(&status([UP; 3]), None).is_err(), "nothing is known");
+        for (first, damaged, without, expected) in [
+            (SILENT, vec![2], None, true),
+            (SILENT, vec![2, 3], None, false),
+            (UP, vec![2, 3], None, true),
+            (UP, vec![2, 3], Some(NodeId(1)), false),
+        ] {
+            let mut status = status([first, UP, UP]);
+            let group = Group {
+                leader: NodeId(2),
+                voters: (1..=3).map(NodeId).collect(),
+                changing: false,
+                learners: BTreeMap::new(),
+                behind: BTreeMap::new(),
+                damaged: damaged.into_iter().map(NodeId).collect(),
+                bytes: 0,
+                commands_per_second: 0,
+            };
+            status.groups.insert(id, group);
+            assert_eq!(check(&status, without).is_ok(), expected, "{status:?}");
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use longhaul_cluster::formation::FormationError;
 use longhaul_cluster::{DecodeFault, meta};
 use longhaul_engine::TableFault;
 use longhaul_replication::{RolledBack, StateLost};
+use longhaul_storage::means_damage;
 use longhaul_wal::OpenError;
 use serde::{Deserialize, Serialize};
 
@@ -83,20 +84,11 @@ fn damaged_file(
 
 /// Returns the first file that an error of RocksDB names, or else `dir`, if the error means damage.
 fn damaged_file_of_state(reason: &str, dir: PathBuf) -> Option<PathBuf> {
-    // RocksDB also reports a table file that it may not open as a corruption.
-    let is_damage = match reason.split_once("IO error: ") {
-        Some((_, cause)) => {
-            let is_read = cause.starts_with("While pread") || cause.starts_with("While reading");
-            let is_unreadable = is_read && cause.contains("Input/output error");
-            is_unreadable || cause.starts_with("No such file or directory")
-        }
-        None => reason.contains("Corruption: "),
-    };
     let prefix = format!("{}/", dir.display());
     let named = reason
         .split_once(&prefix)
         .and_then(|(_, rest)| rest.split([' ', ':']).next());
-    is_damage.then(|| match named {
+    means_damage(reason).then(|| match named {
         Some(name) => dir.join(name),
         None => dir,
     })

@@ -29,8 +29,8 @@ pub struct DamageHealth(Arc<Mutex<Known>>);
 struct Known {
     /// About the damage for which this node has rejoined.
     rebuild: Option<Finding>,
-    /// Damage in the log with which this node still runs.
-    in_log: Option<Damage>,
+    /// Damage with which this node still runs.
+    pending: Option<Damage>,
     reports: BTreeMap<NodeId, Reported>,
 }
 
@@ -45,7 +45,7 @@ impl DamageHealth {
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
         let known = self.0.lock();
-        let in_log = known.in_log.as_ref().map(|damage| {
+        let pending = known.pending.as_ref().map(|damage| {
             finding(
                 Severity::Critical,
                 FindingKind::NodeDamaged,
@@ -55,7 +55,7 @@ impl DamageHealth {
             )
         });
         let reports = known.reports.values().map(|it| it.finding.clone());
-        in_log
+        pending
             .into_iter()
             .chain(known.rebuild.clone())
             .chain(reports)
@@ -97,8 +97,8 @@ impl DamageHealth {
     }
 
     /// Shows the damage with which this node still runs, or that there is none. Returns whether its file has changed.
-    pub(super) fn show_in_log(&self, damage: Option<&Damage>) -> bool {
-        let before = std::mem::replace(&mut self.0.lock().in_log, damage.cloned());
+    pub(super) fn show_pending(&self, damage: Option<&Damage>) -> bool {
+        let before = std::mem::replace(&mut self.0.lock().pending, damage.cloned());
         if let Some(before) = before.as_ref().filter(|it| Some(*it) != damage) {
             set_gauge(before, false);
         }

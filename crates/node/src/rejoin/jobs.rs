@@ -1,4 +1,4 @@
-//! The jobs of a running node: it responds to damaged members, finishes its own rebuild, and acts on damage in its log.
+//! The jobs of a running node: it responds to damaged members, finishes its own rebuild, and acts on damage in its log or metadata.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -6,25 +6,18 @@ use std::time::Duration;
 
 use longhaul_cluster::formation::{Formation, RebuildCheck};
 use longhaul_types::{NodeId, Timestamp};
-use longhaul_wal::Verification;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::confirmation::{Quorums, can_spare, is_rebuilt};
+use super::confirmation::{Quorums, can_spare, check_intact, is_rebuilt};
 use super::is_short_of_space;
 use crate::data_dir::{DamagedData, DataDir, FileError};
 use crate::files::Files;
 use crate::machine::Machine;
 use crate::node::Node;
 
-/// Time between two checks, and between two steps of the log's verification.
+/// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
-
-/// The bytes of the log that one step verifies.
-const VERIFIED_BYTES: u64 = 1 << 20;
-
-/// Pause before each pass over the log. The start has read all of it.
-const VERIFICATION_PAUSE: Duration = Duration::from_secs(10 * 60);
 
 /// How long health notes a finished rebuild.
 const NOTED_FOR: Duration = Duration::from_secs(24 * 60 * 60);
@@ -35,6 +28,7 @@ struct Jobs {
     files: Files,
     machine: Machine,
     data_dir: PathBuf,
+    log_dir: PathBuf,
     aside: DamagedData,
 }
 
@@ -57,44 +51,27 @@ pub(crate) fn start_jobs(
         files: node.files.clone(),
         machine: node.machine.clone(),
         data_dir: data.path().to_owned(),
+        log_dir: data.wal_dir(),
         aside: data.damaged_data(),
     };
     AbortOnDropHandle::new(tokio::spawn(async move {
-        futures::future::join3(jobs.finish_rebuild(), jobs.watch(), verify_log(&jobs.files)).await;
+        futures::future::join(jobs.finish_rebuild(), jobs.watch()).await;
     }))
 }
 
-/// Reads the sealed segments of the log again and again. The log reports damage to the fault handler, where [`Jobs::watch`] finds it.
-async fn verify_log(files: &Files) {
-    loop {
-        sleep(VERIFICATION_PAUSE).await;
-        let mut next = Some(Verification::default());
-        while let Some(mut pass) = next {
-            let wal = files.wal.clone();
-            let step =
-                move || {
-                    let is_complete = wal.verify(&mut pass, VERIFIED_BYTES).unwrap_or_else(|error| {
-                    tracing::warn!(%error, "a segment of the log has failed its verification");
-                    false
-                });
-                    (!is_complete).then_some(pass)
-                };
-            next = files.blocking.run(step).await.ok().flatten();
-            sleep(INTERVAL).await;
-        }
-    }
-}
-
 impl Jobs {
-    /// Ends the node once its log is damaged and the cluster can spare it. Until then it is more useful running: every read is
-    /// checked, its votes are in memory, and the segment may be freed.
+    /// Ends the node once its log or its metadata is damaged and the cluster can spare it. Until then it is more useful running:
+    /// every read is checked, its votes are in memory, and a segment may be freed.
     async fn watch(&self) {
         let (on_fault, Quorums { meta, health, .. }) = (&self.machine.on_fault, &*self.quorums);
         loop {
             sleep(INTERVAL).await;
             health.forget_outdated(|name| self.quorums.named(name));
             let mut damage = on_fault.noted_damage();
-            let freed = damage.take_if(|it| !self.files.wal.uses(Path::new(&it.file)));
+            let freed = damage.take_if(|it| {
+                let file = Path::new(&it.file);
+                file.starts_with(&self.log_dir) && !self.files.wal.uses(file)
+            });
             if let Some(freed) = freed {
                 tracing::info!(
                     file = freed.file,
@@ -102,17 +79,18 @@ impl Jobs {
                 );
                 on_fault.note_damage(None);
             }
-            let is_new = health.show_in_log(damage.as_ref());
+            let is_new = health.show_pending(damage.as_ref());
             let Some(damage) = damage else { continue };
             if is_new {
                 tracing::error!(
                     file = damage.file,
                     problem = damage.problem,
-                    "the log is damaged; this node rejoins as a new one as soon as the other nodes have a majority without it"
+                    "the data directory is damaged; this node rejoins as a new one as soon as the other nodes can do without it"
                 );
             }
             if let (Ok(catalog), Ok(status)) = (meta.read().await, meta.leader_status().await)
                 && can_spare(&catalog, &status, self.node)
+                && check_intact(catalog.map.all(), &status, Some(self.node)).is_ok()
             {
                 on_fault.raise(&damage.problem);
             }
@@ -144,7 +122,7 @@ impl Jobs {
     }
 
     /// Waits until the replicas are rebuilt, and deletes the damaged data. Deletes it earlier if the rebuild needs its disk space,
-    /// but only while every partition has a quorum.
+    /// but only while every partition has a quorum and an intact replica.
     async fn wait_for_rebuild(&self) {
         loop {
             sleep(INTERVAL).await;
@@ -156,7 +134,7 @@ impl Jobs {
                 && (self.files.lacks_room()
                     || is_short_of_space(self.machine.disk.space(&self.data_dir)));
             if (is_done || needs_room)
-                && self.quorums.check_partitions().await.is_ok()
+                && self.quorums.check_partitions(&catalog).await.is_ok()
                 && self.change(DamagedData::delete).await
             {
                 if is_done {

@@ -78,7 +78,7 @@ impl<'a> BlobFiles<'a> {
 
     /// Lets RocksDB's own compactions rewrite the oldest files if, and only if, that is needed now.
     pub(super) fn adjust_automatic_gc(&self, family: &str) {
-        let is_needed = self.need_rewrite();
+        let is_needed = self.need_rewrite() && !self.database.marks.has(family);
         let mut collected = self.database.collecting.lock();
         let has_changed = match is_needed {
             true => collected.insert(family.to_owned()),

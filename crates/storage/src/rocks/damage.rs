@@ -18,8 +18,8 @@ use longhaul_types::PartitionId;
 use parking_lot::Mutex;
 use rocksdb::{WriteBatch, WriteOptions};
 
-use super::{Database, Incarnation};
-use crate::damage::{DAMAGED, Damage};
+use super::{Database, Incarnation, node_metadata};
+use crate::damage::{DAMAGED, Damage, OnMetadataDamage, means_damage};
 use crate::fault::fault;
 
 const EXTENSION: &str = "damaged";
@@ -29,6 +29,7 @@ pub(super) struct Marks {
     dir: PathBuf,
     all: Mutex<BTreeMap<String, Damage>>,
     notify: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    on_metadata_damage: OnceLock<OnMetadataDamage>,
     /// Locked while the file that has stopped all writes is looked for.
     searching: Mutex<()>,
     is_halted: AtomicBool,
@@ -58,6 +59,7 @@ impl Marks {
             dir: dir.to_owned(),
             all: Mutex::new(all),
             notify: OnceLock::new(),
+            on_metadata_damage: OnceLock::new(),
             searching: Mutex::default(),
             is_halted: AtomicBool::new(false),
         }
@@ -65,6 +67,10 @@ impl Marks {
 
     pub(super) fn listen(&self, notify: Box<dyn Fn() + Send + Sync>) {
         self.notify.get_or_init(|| notify);
+    }
+
+    pub(super) fn listen_for_metadata(&self, report: OnMetadataDamage) {
+        self.on_metadata_damage.get_or_init(|| report);
     }
 
     pub(super) fn has(&self, family: &str) -> bool {
@@ -137,8 +143,15 @@ impl Database {
         current.collect()
     }
 
-    /// Marks a column family. Returns false, and does nothing, if it is not an incarnation or was dropped.
+    /// Marks a column family. Returns false if it is not an incarnation or was dropped. Damage to the node's metadata is only
+    /// reported, because no replica can replace it.
     pub(super) fn mark(&self, family: &str, reason: &str, file: Option<&str>) -> bool {
+        if family == node_metadata::FAMILY
+            && let Some(report) = self.marks.on_metadata_damage.get()
+        {
+            let dir = &self.marks.dir;
+            report(&file.map_or_else(|| dir.clone(), |it| dir.join(it)), reason);
+        }
         let (Some(_), Ok(handle)) = (Incarnation::parse(family), self.family(family)) else {
             return false;
         };
@@ -220,13 +233,6 @@ pub(super) fn is_in_table(damage: &Damage) -> bool {
 
 pub(super) fn is_table(file: &str) -> bool {
     matches!(file.split_once('.'), Some((_, "sst")))
-}
-
-/// Recognizes damage by the text of an error, because RocksDB's C interface returns nothing else.
-fn means_damage(error: &str) -> bool {
-    error.starts_with("Corruption")
-        || (error.contains("No such file or directory") && named_file(error).is_some())
-        || (error.contains("pread") && error.contains("Input/output error"))
 }
 
 /// Returns the name of the first table file or blob file in the text of an error.

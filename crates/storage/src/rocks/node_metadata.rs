@@ -41,7 +41,7 @@ impl Database {
     pub(super) fn fact(&self, key: &[u8]) -> Result<Option<Bytes>, TableFault> {
         let found = self.db.get_cf(&self.family(FAMILY)?, key);
         Ok(found
-            .map_err(|error| fault(FAMILY, error))?
+            .map_err(|error| self.read_failed(FAMILY, &error))?
             .map(Bytes::from))
     }
 
@@ -113,7 +113,7 @@ impl Database {
             .iterator_cf(&family, IteratorMode::From(prefix, Direction::Forward));
         let mut partitions = Vec::new();
         for item in found {
-            let (key, _) = item.map_err(|error| fault(FAMILY, error))?;
+            let (key, _) = item.map_err(|error| self.read_failed(FAMILY, &error))?;
             match key[..] {
                 [b'p', high, low] => partitions.push(PartitionId(u16::from_be_bytes([high, low]))),
                 _ => break,

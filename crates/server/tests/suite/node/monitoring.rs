@@ -9,7 +9,7 @@ use http::StatusCode;
 use crate::node::support::{Http, check_metrics_page, dashboard_port, get, new_dir, start_in};
 
 /// Metrics that appear only after their first event, with TLS, with a bucket or on a standby, which this node does not have.
-const LATER: [&str; 33] = [
+const LATER: [&str; 34] = [
     "longhaul_orchestrations_running",
     "longhaul_orchestrations_ended_total",
     "longhaul_orchestration_duration_seconds",
@@ -20,6 +20,7 @@ const LATER: [&str; 33] = [
     "longhaul_queue_wait_seconds",
     "longhaul_partition_split_pause_seconds",
     "longhaul_replica_damaged",
+    "longhaul_node_damaged",
     "longhaul_backup_safe_timestamp_seconds",
     "longhaul_backup_broken",
     "longhaul_backup_read_back_timestamp_seconds",

@@ -181,6 +181,30 @@ fn an_erasure_that_meets_a_damaged_blob_marks_its_replica() {
 }
 
 #[test]
+fn damage_to_the_metadata_is_reported_and_marks_no_replica() {
+    let (dir, _) = prepared(SMALL);
+    let (store, reported) = (open(&dir), Arc::new(Mutex::new(BTreeSet::new())));
+    let files = reported.clone();
+    store.on_metadata_damage(Box::new(move |file, _| {
+        files.lock().insert(file.to_owned());
+    }));
+    let options = rocksdb::WaitForCompactOptions::default();
+    store.database.db.wait_for_compact(&options).expect("idle");
+    scrub(&store);
+    assert!(reported.lock().is_empty());
+
+    let files = store
+        .database
+        .expected_files(|it| it == node_metadata::FAMILY);
+    let file = dir.path().join(&files[0].name);
+    std::fs::remove_file(&file).expect("removed");
+    let mut pass = store.scrub().expect("it has files");
+    while pass.step(16 << 10).unwrap_or(false) {}
+    assert_eq!(*reported.lock(), BTreeSet::from([file]));
+    assert_eq!(store.damage(), BTreeMap::new());
+}
+
+#[test]
 fn only_errors_about_the_content_of_files_mean_damage() {
     for (error, is_damage, file) in [
         ("Corruption: Blob CRC mismatch", true, None),
