@@ -62,6 +62,14 @@ impl InstanceView {
         payloads.into_iter().flatten().map(|it| it.len()).sum()
     }
 
+    /// Returns the number of bytes of its payloads and tags.
+    #[must_use]
+    pub fn listed_bytes(&self) -> usize {
+        let tags = self.tags.as_deref().into_iter().flatten();
+        let tag_bytes: usize = tags.map(|(key, value)| key.len() + value.len()).sum();
+        self.payload_bytes() + tag_bytes
+    }
+
     /// Returns the view without input, output and the reason of a cancellation, for lists of instances. Copies the other payloads,
     /// because they are slices that would keep the whole record in memory.
     #[must_use]

@@ -30,10 +30,12 @@ mod held_entities;
 mod idempotency;
 mod idle_check;
 mod leader_cache;
+mod lists;
 mod locks;
 mod outbox_transport;
 mod partition_client;
 mod pending_results;
+mod read_memory;
 mod request_handler;
 mod retry;
 mod rewinds;
@@ -52,6 +54,7 @@ pub use completions::{CompletionHandler, CompletionKind, CompletionResult, Forwa
 pub use descendants::TreeObstacle;
 pub use errors::{ProposeError, ReadError};
 pub use leader_cache::{Placement, Replicas};
+pub use lists::{ListItem, ListPage, ListRequest, Listed};
 pub use partition_client::PartitionClient;
 pub use pending_results::{PendingGuard, PendingResult};
 pub use rewinds::{
@@ -59,4 +62,3 @@ pub use rewinds::{
     RewindPreview, RewindRejection,
 };
 pub use router::{ClusterSetup, Router, RouterSetup};
-pub use shares::share_of;

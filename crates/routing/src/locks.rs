@@ -7,12 +7,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use longhaul_engine::InstanceKey;
 use longhaul_engine::query::EntityView;
 use longhaul_types::{HubId, InstanceId};
 
 use crate::router::Router;
+
+/// Number of owners that are read at once. Each comes with its payloads.
+const AT_ONCE: usize = 8;
 
 impl Router {
     /// Removes owners that have ended, or do not exist, from entities of a task hub. Leaves out the entities that were listed only
@@ -31,7 +34,8 @@ impl Router {
             let ended = self.has_ended(hub, &owner).await;
             (owner, ended)
         });
-        let ended: BTreeMap<InstanceId, bool> = join_all(ended).await.into_iter().collect();
+        let ended = stream::iter(Vec::from_iter(ended)).buffer_unordered(AT_ONCE);
+        let ended: BTreeMap<InstanceId, bool> = ended.collect().await;
         entities.retain_mut(|entity| {
             let is_released = entity.locked_by.take_if(|owner| ended[&*owner]).is_some();
             !is_released || entity.state.is_some() || entity.backlog > 0

@@ -23,6 +23,7 @@ use crate::idle_check::IdleRequests;
 use crate::leader_cache::{LeaderCache, Replicas};
 use crate::partition_client::{PartitionClient, Scope};
 use crate::pending_results::PendingResults;
+use crate::read_memory::ReadMemory;
 use crate::request_handler::RequestHandler;
 
 /// The parameters of [`Router::new`].
@@ -69,6 +70,7 @@ pub(crate) struct Inner {
     pub(crate) held_entities: Arc<HeldEntityReports>,
     pub(crate) pending_results: PendingResults,
     pub(crate) cluster: Option<Cluster>,
+    pub(crate) read_memory: ReadMemory,
     /// Runs the [`IdleCheck`] until the router is dropped.
     _checking: JoinSet<()>,
 }
@@ -116,6 +118,7 @@ impl Router {
         };
         let mut checking = JoinSet::new();
         checking.spawn(check.run());
+        let read_memory = ReadMemory::new(partitions.memory().commands.bytes_max());
         Self(Arc::new(Inner {
             node,
             partitions,
@@ -125,6 +128,7 @@ impl Router {
             held_entities,
             pending_results: PendingResults::default(),
             cluster,
+            read_memory,
             _checking: checking,
         }))
     }

@@ -2,8 +2,7 @@
 
 /// Returns how many of `items` to request from each partition. This is an equal share, plus a reserve for the usual
 /// differences between partitions, because an unnecessary item costs less than another search.
-#[must_use]
-pub fn share_of(items: usize, partitions: usize) -> usize {
+pub(crate) fn share_of(items: usize, partitions: usize) -> usize {
     let share = items.div_ceil(partitions);
     items.min(share + 2 * share.isqrt())
 }

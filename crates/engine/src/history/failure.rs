@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::fields::Fields;
-use super::wire::{put_bytes, put_string_value, put_text};
+use super::wire::{put_bytes, put_message, put_string_value, put_text};
 
 /// Maximum length of a chain of causes. Further causes are ignored.
 const CAUSES_MAX: usize = 50;
@@ -70,6 +70,27 @@ pub fn shortened(encoded: &[u8]) -> Bytes {
     out.freeze()
 }
 
+/// Returns a copy of failure details with only the types and messages of the failure and of its innermost cause. Each of these texts
+/// is cut after `text_bytes_max`. Damaged details are copied whole.
+#[must_use]
+pub fn without_traces(encoded: &[u8], text_bytes_max: usize) -> Bytes {
+    let Some(cause) = innermost(encoded) else {
+        return Bytes::copy_from_slice(encoded);
+    };
+    let put = |out: &mut BytesMut, (error_type, message): (&str, &str)| {
+        for (field, text) in [(1, error_type), (2, message)] {
+            let end = text.floor_char_boundary(text_bytes_max);
+            put_text(out, field, &text[..end]);
+        }
+    };
+    let (outermost, mut out) = (Outermost::of(encoded), BytesMut::new());
+    put(&mut out, (outermost.error_type, outermost.message));
+    if Fields::of(encoded).flatten().any(|it| it.number == 4) {
+        put_message(&mut out, 4, |inner| put(inner, cause));
+    }
+    Bytes::copy_from_slice(&out)
+}
+
 /// Returns the content of a field; empty if it is absent.
 fn content(message: &[u8], number: u32) -> &[u8] {
     let mut fields = Fields::of(message).flatten();
@@ -132,6 +153,27 @@ mod tests {
 
     use super::*;
     use crate::history::event::failure_details;
+
+    #[test]
+    fn details_without_traces_keep_the_failure_and_its_innermost_cause() {
+        let details = |message: &str, trace: Option<&str>, cause| TaskFailureDetails {
+            error_type: "E".to_owned(),
+            error_message: message.to_owned(),
+            stack_trace: trace.map(str::to_owned),
+            inner_failure: Option::map(cause, Box::new),
+            ..TaskFailureDetails::default()
+        };
+        let cut = |details: &TaskFailureDetails, bytes_max| {
+            let cut = without_traces(&details.encode_to_vec(), bytes_max);
+            TaskFailureDetails::decode(cut).expect("failure details")
+        };
+        let innermost = details("süß", Some("at Pay"), None);
+        assert_eq!(cut(&innermost, usize::MAX), details("süß", None, None));
+        let middle = details("middle", Some("at Charge"), Some(innermost));
+        let outermost = details("outer", Some("at Order"), Some(middle));
+        let expected = details("ou", None, Some(details("s", None, None)));
+        assert_eq!(cut(&outermost, 2), expected);
+    }
 
     #[test]
     fn long_failures_keep_their_beginnings() {

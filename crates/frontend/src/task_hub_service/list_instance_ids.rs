@@ -82,7 +82,7 @@ async fn read(service: &TaskHubService, asked: &EndedPage, window: Window) -> Re
     let Window { after, completed } = window;
     next_page(
         service,
-        asked.size,
+        (asked.size, usize::MAX),
         after,
         |client, after, limit| {
             let filter = EndedFilter {

@@ -21,13 +21,12 @@ use longhaul_engine::{Command, InstanceKey, InstanceView, Reply};
 use longhaul_proto::sidecar::{
     PurgeInstancesRequest, PurgeInstancesResponse, purge_instances_request,
 };
-use longhaul_routing::{PartitionClient, TreeObstacle};
+use longhaul_routing::{Listed, PartitionClient, TreeObstacle};
 use longhaul_types::InstanceId;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::TaskHubService;
-use super::pages::Listed;
 use crate::caller::Audit;
 use crate::calls::CallName;
 use crate::from_proto::{self, Purge};

@@ -25,7 +25,7 @@ pub(crate) async fn call(
     } = entity_query(request.into_inner(), hub, key)?;
     let (entities, last) = next_page(
         service,
-        size,
+        (size, usize::MAX),
         after,
         |client, after, limit| {
             let query = query.clone();

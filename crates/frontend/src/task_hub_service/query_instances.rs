@@ -10,6 +10,9 @@ use crate::from_proto::{InstancePage, instance_query};
 use crate::status;
 use crate::to_proto::orchestration_state;
 
+/// Maximum number of instances in one reply of a partition. Its size limit does not count tags, of which each can have 64 KiB.
+const PART_MAX: usize = 64;
+
 /// Returns a token with every page except the last one, because the .NET SDK requests pages until there is no token.
 pub(crate) async fn call(
     service: &TaskHubService,
@@ -29,7 +32,7 @@ pub(crate) async fn call(
     } = page;
     let (states, last) = next_page(
         service,
-        size,
+        (size, PART_MAX),
         after,
         |client, after, limit| {
             let filter = filter.clone();

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use futures::future::join_all;
+use futures::{StreamExt, stream};
 use longhaul_engine::search::{Direction, InstanceSearch, Tag, Text};
 use longhaul_engine::{InstanceKey, InstanceView};
 use longhaul_http_types::{
@@ -227,8 +228,9 @@ async fn plan(
                 let key = InstanceKey::new(hub.id, InstanceId::trusted(id.as_str()));
                 async move { api.look_up(&key).await }
             });
-            for (id, view) in ids.iter().zip(join_all(views).await) {
-                match view? {
+            let mut views = stream::iter(Vec::from_iter(views)).buffered(search::LOOKUPS_AT_ONCE);
+            for id in ids {
+                match views.next().await.expect("one for each ID")? {
                     Some(view) => matches.push(for_plan(&view, matches.len())),
                     None => plan.not_found.push(id.clone()),
                 }

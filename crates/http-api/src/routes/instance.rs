@@ -5,7 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use longhaul_dispatch::{ItemLocation, ItemStatus};
 use longhaul_engine::{InstanceKey, InstanceView, Status};
 use longhaul_http_types::{
@@ -28,6 +28,7 @@ use crate::history;
 use crate::json::Query;
 use crate::permissions::Permitted;
 use crate::render::{self, Cut, payload as cut_payload};
+use crate::search::LOOKUPS_AT_ONCE;
 use crate::state::{ApiState, Hub};
 use crate::why;
 use crate::wrong_hub;
@@ -404,8 +405,9 @@ pub(super) async fn children(
             }
         }
     });
+    let rows = stream::iter(Vec::from_iter(rows)).buffered(LOOKUPS_AT_ONCE);
     ok_json(Page {
-        items: join_all(rows).await,
+        items: rows.collect().await,
         next,
     })
 }

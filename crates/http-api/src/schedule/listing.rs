@@ -1,9 +1,10 @@
 //! Lists the schedules of both kinds in the order of their IDs.
 
+use bytes::Bytes;
 use futures::future::try_join_all;
 use longhaul_engine::query::{EntityQuery, EntityView};
 use longhaul_http_types::{Page, Schedule};
-use longhaul_routing::{PartitionClient, ReadError};
+use longhaul_routing::{ListPage, ListRequest, PartitionClient, ReadError};
 use longhaul_types::InstanceId;
 use longhaul_work_reports::schedules::{Kind, Stored, duplicate_id};
 
@@ -34,21 +35,22 @@ pub(crate) async fn page(
     let after = listing.cursor.as_deref().map(cursor::open).transpose()?;
     let after = after.as_deref().map(id_of);
     let _permit = api.budget().take().await?;
-    let partitions = api.router().all();
-    let mut asked = Vec::new();
+    let (mut found, mut ends) = (Vec::<EntityView>::new(), Vec::<String>::new());
     for kind in Kind::ALL {
-        for client in &partitions {
-            let after = after.map(|id| kind.entity_id(id));
-            asked.push(read_partition(
-                client,
-                kind.query(hub.id),
-                after,
-                listing.limit + 1,
-            ));
-        }
+        let request = ListRequest::exact(after.map(|id| kind.entity_id(id)), listing.limit + 1);
+        let read = |client, after, limit| read_partition(client, kind.query(hub.id), after, limit);
+        let page = api.router().list(request, read).await?;
+        ends.extend(page.next.as_ref().map(|it| id_of(it.as_str()).to_owned()));
+        found.extend(page.into_values());
     }
-    let found = try_join_all(asked).await?.into_iter().flatten().collect();
+    // A page of large schedules ends early, and those of the other kind must not go beyond it.
+    let end = ends.into_iter().min();
+    found.retain(|it| {
+        end.as_deref()
+            .is_none_or(|end| id_of(it.id.as_str()) <= end)
+    });
     let (views, last) = first(found, listing.limit);
+    let last = last.or(end);
     let stored = Vec::from_iter(views.iter().filter_map(super::read));
     let extent = listing.with_runs.then_some(match stored.len() {
         ..=SEARCHED_MAX => Extent::Listed,
@@ -105,23 +107,15 @@ fn first(mut found: Vec<EntityView>, limit: usize) -> (Vec<EntityView>, Option<S
     (found, has_more.then_some(last))
 }
 
-/// Reads up to `limit` entities of one partition. It may need several pages, because pages are also limited by the size
-/// of the entity states.
 async fn read_partition(
-    client: &PartitionClient,
+    client: PartitionClient,
     query: EntityQuery,
-    mut after: Option<InstanceId>,
+    after: Option<InstanceId>,
     limit: usize,
-) -> Result<Vec<EntityView>, ReadError> {
-    let mut found = Vec::new();
-    while found.len() < limit {
-        let left = limit - found.len();
-        let page = client.query_entities(query.clone(), after, left).await?;
-        let Some(last) = page.last() else {
-            break;
-        };
-        after = Some(last.id.clone());
-        found.extend(page);
+) -> Result<ListPage<InstanceId, EntityView>, ReadError> {
+    let mut found = client.query_entities(query, after, limit).await?;
+    for view in &mut found {
+        view.state = view.state.as_deref().map(Bytes::copy_from_slice);
     }
-    Ok(found)
+    Ok(ListPage::of_query(found, limit))
 }

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use futures::future::try_join_all;
+use futures::{StreamExt, stream};
 use longhaul_engine::query::Span;
 use longhaul_engine::search::{Direction, InstanceSearch, Parent};
 use longhaul_engine::{InstanceKey, InstanceView};
@@ -38,9 +38,15 @@ pub(crate) async fn recent(
         Extent::Listed | Extent::Scheduled => 10,
     };
     let ids = schedule.recent_runs(count).into_iter();
-    let keys = Vec::from_iter(ids.map(|id| InstanceKey::new(hub, InstanceId::trusted(id))));
-    let found = try_join_all(keys.iter().map(|key| api.look_up(key))).await?;
-    let mut found = Vec::from_iter(found.into_iter().flatten());
+    let lookups = Vec::from_iter(ids.map(|id| {
+        let key = InstanceKey::new(hub, InstanceId::trusted(id));
+        async move { api.look_up(&key).await }
+    }));
+    let mut lookups = stream::iter(lookups).buffered(search::LOOKUPS_AT_ONCE);
+    let mut found: Vec<InstanceView> = Vec::new();
+    while let Some(view) = lookups.next().await {
+        found.extend(view?.map(search::for_row));
+    }
     // An interval schedule only remembers its last run, so a pause or an update hides the earlier ones.
     let may_hide_runs = matches!(&schedule.state, State::Interval(it) if it.last_run_at.is_some())
         && found.len() < count;

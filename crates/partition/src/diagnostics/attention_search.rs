@@ -5,6 +5,7 @@ use std::time::Duration;
 use longhaul_engine::query::TimePosition;
 use longhaul_engine::search::{Direction, InstanceSearch, SearchPage};
 use longhaul_engine::{InstanceKey, InstanceView};
+use longhaul_types::limits::SEARCH_BYTES_MAX;
 
 use super::handle::Diagnostics;
 use crate::attention::{AttentionScan, LeaderView, PAGE_PAUSE};
@@ -34,7 +35,10 @@ impl Diagnostics {
         };
         // If most instances match, the first and smallest step fills the page.
         let length = |step: usize| (limit.clamp(1, WALK.0) << step).min(WALK.0);
-        let is_done = |page: &SearchPage| page.reached.is_none() || page.found.len() >= limit;
+        let is_done = |page: &SearchPage| {
+            let bytes: usize = page.found.iter().map(InstanceView::listed_bytes).sum();
+            page.reached.is_none() || page.found.len() >= limit || bytes >= SEARCH_BYTES_MAX
+        };
         self.walk_flagged(&wanted, direction, length(0), &mut page)
             .await?;
         // Listing comes second, because it takes ten times as long as the first step to find that they are too many.

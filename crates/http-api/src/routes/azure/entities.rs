@@ -3,11 +3,10 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use futures::future::try_join_all;
 use longhaul_engine::InstanceKey;
 use longhaul_engine::query::{EntityQuery, EntityView};
 use longhaul_proto::sidecar::{InstanceBatch, purge_instances_request};
-use longhaul_routing::{PartitionClient, ReadError};
+use longhaul_routing::{ListPage, ListRequest, PartitionClient, ReadError};
 use longhaul_types::InstanceId;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -52,64 +51,40 @@ pub(super) async fn query(
         transient: false,
     };
     let _permit = api.budget().take().await?;
-    let homes = api.router().all();
-    let limit = pagination.end() + 1;
-    let asked = homes
-        .iter()
-        .map(|client| search_partition(client, &wanted, &filter, limit));
-    let (found, is_all) = merge(try_join_all(asked).await?);
-    let page = found.iter().skip(pagination.start_index);
-    let page: Vec<Value> = page.take(pagination.count).map(entity).collect();
-    // The search stopped early, so the exact total is unknown. One more than found tells the client to ask for more.
-    let total = found.len() + usize::from(!is_all);
+    let request = ListRequest {
+        rounds_max: ROUNDS_MAX,
+        ..ListRequest::exact(None, PAGE.max(pagination.end() + 1))
+    };
+    let read = |client, after, limit| search_partition(client, &wanted, &filter, after, limit);
+    let found = api.router().list(request, read).await?;
+    let page = found.items.iter().skip(pagination.start_index);
+    let page = Vec::from_iter(page.take(pagination.count).map(|it| entity(&it.value)));
+    // If the search stopped early, the exact total is unknown. One more than found tells the client to ask for more.
+    let total = found.items.len() + usize::from(found.next.is_some());
     Ok(Json(json!({ "entities": page, "totalCount": total })))
 }
 
 /// Maximum number of pages that one request reads from a partition. It bounds searches with few matches.
 const ROUNDS_MAX: usize = 16;
+/// Number of entities up to which the total is exact, and number of entities that a partition returns for a filter.
 const PAGE: usize = 1_000;
 
-/// Matches from one partition.
-#[derive(Default)]
-struct Found {
-    views: Vec<EntityView>,
-    /// The last id that was examined; `None` if the search has reached the end.
-    reached: Option<InstanceId>,
-}
-
-/// Searches a partition until it has found `limit` entities, has reached the end, or has read [`ROUNDS_MAX`] pages.
+/// Returns the matches among the next entities of a partition, without their states.
 async fn search_partition(
-    client: &PartitionClient,
+    client: PartitionClient,
     wanted: &EntityQuery,
     filter: &Filter,
+    after: Option<InstanceId>,
     limit: usize,
-) -> Result<Found, ReadError> {
-    let mut found = Found::default();
-    let page_size = if filter.leaves_out() { PAGE } else { limit };
-    for _ in 0..ROUNDS_MAX {
-        let after = found.reached.take();
-        let page = client
-            .query_entities(wanted.clone(), after, page_size)
-            .await?;
-        // A short page is not the last one: pages are also limited by the size of the entity states.
-        found.reached = page.last().map(|last| last.id.clone());
-        let page = page.into_iter();
-        found.views.extend(page.filter(|it| filter.admits(&it.id)));
-        if found.reached.is_none() || found.views.len() >= limit {
-            break;
-        }
-    }
-    Ok(found)
-}
-
-/// Merges matches in order of ids, up to the smallest id that a partition has reached. Also returns whether the result
-/// is complete.
-fn merge(found: Vec<Found>) -> (Vec<EntityView>, bool) {
-    let end = found.iter().filter_map(|it| it.reached.clone()).min();
-    let mut views: Vec<EntityView> = found.into_iter().flat_map(|it| it.views).collect();
-    views.retain(|view| end.as_ref().is_none_or(|end| view.id <= *end));
-    views.sort_by(|a, b| a.id.cmp(&b.id));
-    (views, end.is_none())
+) -> Result<ListPage<InstanceId, EntityView>, ReadError> {
+    let limit = if filter.leaves_out() { PAGE } else { limit };
+    let found = client.query_entities(wanted.clone(), after, limit).await?;
+    let mut page = ListPage::of_query(found, limit);
+    page.items.retain_mut(|item| {
+        (item.value.state, item.bytes) = (None, 0);
+        filter.admits(&item.position)
+    });
+    Ok(page)
 }
 
 impl Filter {
@@ -178,41 +153,4 @@ pub(super) async fn delete_all(
     let batch = InstanceBatch { instance_ids };
     let purge = purge_instances_request::Request::InstanceBatch(batch);
     remove(&api, &hub, purge, false).await
-}
-
-#[cfg(test)]
-mod tests {
-    use longhaul_types::Timestamp;
-
-    use super::*;
-
-    fn found(keys: &[&str], reached: Option<&str>) -> Found {
-        let id = |key: &str| InstanceId::trusted(format!("@counter@{key}"));
-        let view = |key: &&str| EntityView {
-            id: id(key),
-            state: None,
-            modified_at: Timestamp::EPOCH,
-            backlog: 0,
-            locked_by: None,
-        };
-        Found {
-            views: keys.iter().map(view).collect(),
-            reached: reached.map(id),
-        }
-    }
-
-    #[test]
-    fn merged_pages_end_where_the_slowest_partition_stopped() {
-        let keys = |found| -> (String, bool) {
-            let (views, is_all) = merge(found);
-            let keys = views
-                .iter()
-                .filter_map(|it| it.id.as_str().rsplit('@').next());
-            (keys.collect(), is_all)
-        };
-        let all = vec![found(&["b", "d"], None), found(&["a", "c"], None)];
-        assert_eq!(keys(all), ("abcd".to_owned(), true));
-        let some = vec![found(&["b", "d"], None), found(&["a"], Some("c"))];
-        assert_eq!(keys(some), ("ab".to_owned(), false));
-    }
 }

@@ -1,5 +1,7 @@
 //! Routes that read instances.
 
+use std::ops::Range;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use longhaul_engine::history::numbered_start;
@@ -71,17 +73,16 @@ pub(super) async fn query(
         _ => Direction::Backwards,
     };
     let counts = api.counts(hub.id).await?;
-    let (found, is_all) = find(&api, &hub, &filter, direction, pagination.end()).await?;
-    let total = match is_all {
-        true => found.len() as u64,
+    let shown = pagination.start_index..pagination.end();
+    let found = find(&api, &hub, &filter, direction, shown).await?;
+    let total = match found.is_all {
+        true => found.count as u64,
         // With a filter, the exact total is unknown. One more than found tells the client to ask for more.
         false if filter.is_empty() => counts.total,
-        false => found.len() as u64 + 1,
+        false => found.count as u64 + 1,
     };
-    let page = found.iter().skip(pagination.start_index);
-    let page: Vec<Value> = page.take(pagination.count).map(wire::instance).collect();
     Ok(Json(json!({
-        "orchestrations": page,
+        "orchestrations": found.shown,
         "totalCount": total,
         "trivia": trivia(&counts),
     })))
@@ -98,35 +99,46 @@ fn trivia(counts: &StatusCounts) -> Value {
     })
 }
 
-/// Returns matching instances, and whether they are all. The search stops when it has more than `limit`, or has read
-/// the maximum number of pages.
+/// The result of a search.
+#[derive(Default)]
+struct Matches {
+    /// The matches on the requested page.
+    shown: Vec<Value>,
+    /// Number of matches that were found.
+    count: usize,
+    /// Whether there are no others.
+    is_all: bool,
+}
+
+/// Finds the matches with the indexes in `shown`. The search stops when it has found a later one, or has read the maximum number
+/// of pages.
 async fn find(
     api: &ApiState,
     hub: &Hub,
     filter: &Filter,
     direction: Direction,
-    limit: usize,
-) -> Result<(Vec<InstanceView>, bool), ApiError> {
+    shown: Range<usize>,
+) -> Result<Matches, ApiError> {
     let _permit = api.budget().take().await?;
     let wanted = filter.wanted(hub)?;
-    let (mut found, mut next) = (Vec::new(), None);
-    for _ in 0..rounds(limit) {
-        let left = if filter.is_empty() {
-            limit + 1 - found.len()
-        } else {
-            PAGE
+    let (mut found, mut next, mut effort) = (Matches::default(), None, 0);
+    while !found.is_all && found.count <= shown.end && effort < rounds(shown.end) * PAGE {
+        let limit = match filter.is_empty() {
+            true => PAGE.min(shown.end + 1 - found.count),
+            false => PAGE,
         };
-        let page = search(api.router(), &wanted, direction, next, left.min(PAGE)).await?;
-        found.extend(page.views.into_iter().filter(|view| filter.admits(view)));
+        let page = search(api.router(), &wanted, direction, next, limit).await?;
+        for view in page.views.iter().filter(|view| filter.admits(view)) {
+            if shown.contains(&found.count) {
+                found.shown.push(wire::instance(view));
+            }
+            found.count += 1;
+        }
         next = page.next;
-        if next.is_none() {
-            return Ok((found, true));
-        }
-        if found.len() > limit {
-            break;
-        }
+        effort += page.effort;
+        found.is_all = next.is_none();
     }
-    Ok((found, false))
+    Ok(found)
 }
 
 impl Filter {

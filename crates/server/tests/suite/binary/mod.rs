@@ -9,6 +9,7 @@ mod files;
 mod full_disk;
 mod hubs;
 mod kubernetes;
+mod large_reads;
 mod logs;
 mod memory;
 mod moved;

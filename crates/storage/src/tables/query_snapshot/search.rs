@@ -26,7 +26,7 @@ const LOOKUP_EFFORT_MAX: usize = EFFORT_MAX / 4;
 
 impl QuerySnapshot {
     /// Returns up to `limit` matching instances beyond a position, by time and id in one direction. Ends early
-    /// if their payloads have [`limits::SEARCH_BYTES_MAX`] bytes, or after a limited effort.
+    /// if their payloads and tags have [`limits::SEARCH_BYTES_MAX`] bytes, or after a limited effort.
     ///
     /// # Errors
     /// [`TableFault`] if rows cannot be read.
@@ -103,7 +103,7 @@ impl QuerySnapshot {
             };
             browsed.reached = Some(position);
             if let Some(view) = view {
-                bytes += view.payload_bytes();
+                bytes += view.listed_bytes();
                 browsed.found.push(view);
             }
         }
@@ -142,7 +142,7 @@ impl QuerySnapshot {
             }
             page.reached = Some(position);
             if let Some(view) = matcher.read(key, &mut effort)? {
-                bytes += view.payload_bytes();
+                bytes += view.listed_bytes();
                 page.found.push(view);
             }
         }
