@@ -293,7 +293,7 @@ settings! {
         park_retry: Duration = "15m", at_least(PARK_RETRY_MIN);
         /// Maximum size of a message sent to .NET, Python, Java and Go workers. Increase it only if all of these
         /// workers accept larger messages. An orchestration with a larger history waits for a worker that supports
-        /// history streaming, or for a Node.js worker, which accepts messages of any size.
+        /// history streaming, or for a Node.js worker, which gets histories up to the size of `memory.messages`.
         message_max: ByteCount = "4MiB", at_least("4MiB").because("which every worker receives");
     }
 

@@ -13,6 +13,7 @@ pub mod event;
 pub mod failure;
 pub mod fields;
 mod framing;
+pub mod outline;
 pub mod progress;
 pub mod read;
 pub mod retries;

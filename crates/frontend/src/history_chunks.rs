@@ -4,7 +4,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
+use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream, Fuse};
 use longhaul_engine::history::wire::put_bytes;
 use longhaul_engine::history::{Frames, MalformedFrame, framed_len, numbered_start};
 use longhaul_proto::raw::EncodedHistoryChunk;
@@ -17,12 +19,17 @@ use crate::status;
 /// Maximum number of events in a chunk.
 const EVENTS_MAX: usize = 500;
 
+/// The runs of framed events on each page of a history.
+pub(crate) type Pages = BoxStream<'static, Result<Vec<Bytes>, Status>>;
+
 /// The response stream of StreamInstanceHistory. It reads framed history and yields chunks of at most
 /// [`limits::HISTORY_CHUNK_BYTES_MAX`] and `EVENTS_MAX` events; a larger event has a chunk of its own. A chunk is
-/// built when the transport asks for it.
+/// built, and the next page of the history is read, when the transport asks for it.
 pub struct HistoryChunks {
     runs: std::vec::IntoIter<Bytes>,
     frames: Frames,
+    /// The pages that follow `runs`.
+    pages: Fuse<Pages>,
     /// An event that did not fit into the last chunk.
     carried: Option<Bytes>,
     /// Whether ExecutionStarted is still to come and must be numbered.
@@ -37,14 +44,23 @@ impl HistoryChunks {
         Self {
             runs: runs.into_iter(),
             frames: Frames::new(Bytes::new()),
+            pages: stream::empty().boxed().fuse(),
             carried: None,
             numbers_start: false,
             at_end: None,
         }
     }
 
+    /// Creates the stream of a history that is read page by page.
+    pub(crate) fn of_pages(pages: Pages) -> Self {
+        Self {
+            pages: pages.fuse(),
+            ..Self::new(Vec::new())
+        }
+    }
+
     /// Runs `at_end` after the transport has taken the last chunk, and before the stream ends.
-    pub(crate) fn then(self, at_end: impl Future<Output = ()> + Send + 'static) -> Self {
+    pub(crate) fn followed_by(self, at_end: impl Future<Output = ()> + Send + 'static) -> Self {
         Self {
             at_end: Some(Box::pin(at_end)),
             ..self
@@ -118,12 +134,24 @@ impl Stream for HistoryChunks {
     type Item = Result<EncodedHistoryChunk, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let chunk = self.next_chunk().map_err(status::fault).transpose();
-        if let (None, Some(at_end)) = (&chunk, &mut self.at_end) {
+        loop {
+            if let Some(chunk) = self.next_chunk().map_err(status::fault).transpose() {
+                return Poll::Ready(Some(chunk));
+            }
+            match ready!(self.pages.poll_next_unpin(cx)) {
+                Some(Ok(runs)) => self.runs = runs.into_iter(),
+                Some(Err(status)) => {
+                    self.at_end = None;
+                    return Poll::Ready(Some(Err(status)));
+                }
+                None => break,
+            }
+        }
+        if let Some(at_end) = &mut self.at_end {
             ready!(at_end.as_mut().poll(cx));
             self.at_end = None;
         }
-        Poll::Ready(chunk)
+        Poll::Ready(None)
     }
 }
 
@@ -201,6 +229,20 @@ mod tests {
             Poll::Ready(Some(Err(status))) => assert_eq!(status.code(), tonic::Code::Internal),
             other => panic!("{other:?}"),
         }
+    }
+
+    #[tokio::test]
+    async fn a_history_whose_later_page_is_lost_does_not_count_as_sent() {
+        let pages = [
+            Ok(vec![framed(&[event(1, 5)])]),
+            Ok(Vec::new()),
+            Ok(vec![framed(&[event(2, 5)])]),
+            Err(Status::unavailable("no leader")),
+        ];
+        let chunks = HistoryChunks::of_pages(stream::iter(pages).boxed());
+        let chunks = chunks.followed_by(async { panic!("reported as sent") });
+        let outcomes: Vec<bool> = chunks.map(|it| it.is_ok()).collect().await;
+        assert_eq!(outcomes, [true, true, false]);
     }
 
     proptest! {

@@ -255,7 +255,7 @@ async fn hasten(
     let client = api.router().client(key);
     let (mut steps, mut uncertain) = (0, None);
     if !key.id.is_entity()
-        && let Some(history) = client.history(key).await?
+        && let Some(history) = client.outline(key).await?
     {
         let timer_ids;
         (timer_ids, uncertain) = pauses(history.runs, timers);

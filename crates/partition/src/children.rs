@@ -5,7 +5,8 @@ use longhaul_engine::lineage::Candidates;
 use longhaul_engine::{InstanceKey, Tables};
 
 use crate::errors::ReadError;
-use crate::partition::{CommittedHistory, Partition};
+use crate::history::HistoryOutline;
+use crate::partition::Partition;
 
 impl Partition {
     /// Returns the candidates for the children of an instance, including those whose calls a rewind has removed.
@@ -13,7 +14,8 @@ impl Partition {
     /// # Errors
     /// [`ReadError`].
     pub async fn children(&self, key: &InstanceKey) -> Result<Candidates, ReadError> {
-        let Some(history) = self.history(key).await? else {
+        self.barrier().await?;
+        let Some(history) = self.read_outline(key, None)? else {
             return Ok(Candidates::default());
         };
         let (mut candidates, rewinds) = {
@@ -24,7 +26,7 @@ impl Partition {
         candidates.add_history(events(history));
         for rewind in rewinds.iter().flat_map(|it| &it.kept) {
             let mut removed = Candidates::default();
-            let history = self.removed_events(key, rewind.number).await?;
+            let history = self.read_outline(key, Some(rewind.number))?;
             removed.add_history(history.into_iter().flat_map(events));
             for id in removed.own.into_keys() {
                 candidates.own.entry(id).or_default();
@@ -34,7 +36,7 @@ impl Partition {
     }
 }
 
-fn events(history: CommittedHistory) -> impl Iterator<Item = bytes::Bytes> {
+fn events(history: HistoryOutline) -> impl Iterator<Item = bytes::Bytes> {
     let frames = history.runs.into_iter().flat_map(Frames::new);
     frames.map_while(Result::ok)
 }

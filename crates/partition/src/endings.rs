@@ -19,7 +19,7 @@ impl Partition {
         let needs_history = response.fails_with_actions()
             || (CodeMismatch::may_be_in_replay(&response) && self.holds_mismatches(hub));
         let history = match needs_history {
-            true => self.read_history(&context.key)?,
+            true => self.read_outline(&context.key, None)?,
             false => None,
         };
         let history = history.filter(|it| it.execution == context.execution);

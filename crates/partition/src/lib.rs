@@ -33,6 +33,7 @@ mod entry_limit;
 mod errors;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
+mod history;
 mod hold_policy;
 mod hosted_partition;
 mod hub_clocks;
@@ -82,6 +83,7 @@ pub use diagnostics::{
     PartitionStats, Recorded,
 };
 pub use errors::{ProposeError, ReadError};
+pub use history::{HistoryOutline, HistoryPage, HistoryPosition, RunStart};
 pub use hold_policy::HoldPolicy;
 pub use hub_clocks::{
     AdvanceError, ClockRequest, JUMPS_MAX, OFFSET_MAX, Obstacle, Pace, TimeSkipping,
@@ -93,7 +95,7 @@ pub use longhaul_storage::{ActivityGap, OpenActivities, OpenGroup, OpenInstances
 pub use longhaul_waiting::Definitions;
 pub use memory::{Budget, FullBudget, Memory};
 pub use outbox::OutboxTransport;
-pub use partition::{ActivityResult, CommittedHistory, Partition};
+pub use partition::{ActivityResult, Partition};
 pub use partitions::{DiscardError, Partitions, ReplicaSetup, Setup, StartError, WeakPartitions};
 pub use retention::{IsSelected, Keeper};
 pub use time_skipping::ClockStatus;

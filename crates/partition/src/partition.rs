@@ -10,13 +10,12 @@ use longhaul_engine::code_mismatch::CodeMismatch;
 use longhaul_engine::command::CompleteTurn;
 use longhaul_engine::dispatch::TurnContext;
 use longhaul_engine::history::event::{self, Executed};
-use longhaul_engine::removed::RewindRecord;
 use longhaul_engine::seal::Seal;
 use longhaul_engine::turn::{Action, TurnResponse, decide, fail};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, Tables, footprint};
 use longhaul_replication::{Group, Leadership};
 use longhaul_storage::Store;
-use longhaul_types::{ExecutionId, HubId, InstanceId, PartitionId, Timestamp};
+use longhaul_types::{HubId, InstanceId, PartitionId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
@@ -60,15 +59,6 @@ pub(crate) struct Handles {
     pub(crate) outbox_pause: Arc<OutboxPause>,
     pub(crate) retention: Mutex<Progress>,
     pub(crate) diagnostics: Diagnostics,
-}
-
-/// The committed history of the current generation.
-#[derive(Clone, Debug)]
-pub struct CommittedHistory {
-    /// The current execution.
-    pub execution: ExecutionId,
-    /// Framed events, in order (see [`longhaul_engine::history`]).
-    pub runs: Vec<Bytes>,
 }
 
 /// How an activity ended.
@@ -227,81 +217,6 @@ impl Partition {
         self.barrier().await?;
         let reading = self.shared.tables().read(key);
         Ok(reading.view()?)
-    }
-
-    /// Returns the committed history of an instance, including everything acknowledged before the call.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn history(&self, key: &InstanceKey) -> Result<Option<CommittedHistory>, ReadError> {
-        self.barrier().await?;
-        self.read_history(key)
-    }
-
-    /// Returns the events that a rewind has removed, with the execution that it replaced; `None` if they are not kept.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub async fn removed_events(
-        &self,
-        key: &InstanceKey,
-        rewind: u32,
-    ) -> Result<Option<CommittedHistory>, ReadError> {
-        self.barrier().await?;
-        let (mut first, mut runs) = (None::<RewindRecord>, Vec::new());
-        // The lock is released after each row, so the instance may be purged or replaced in between.
-        for number in 0.. {
-            let mut tables = self.shared.tables();
-            let instance = tables.instance(key)?;
-            let found = instance.and_then(|it| it.rewinds.as_ref()?.get(rewind).cloned());
-            let Some(record) = found.filter(|it| *first.get_or_insert_with(|| it.clone()) == *it)
-            else {
-                return Ok(None);
-            };
-            if number == record.runs {
-                break;
-            }
-            runs.push(tables.history(key, &record.rows(), number)?);
-        }
-        Ok(first.map(|record| CommittedHistory {
-            execution: record.execution,
-            runs,
-        }))
-    }
-
-    /// Returns the history of an instance as far as this replica has applied it.
-    pub(crate) fn read_history(
-        &self,
-        key: &InstanceKey,
-    ) -> Result<Option<CommittedHistory>, ReadError> {
-        // Repeated if another generation has begun meanwhile.
-        loop {
-            let (execution, sealed, tail) = {
-                let mut tables = self.shared.tables();
-                let Some(instance) = tables.instance(key)? else {
-                    return Ok(None);
-                };
-                let history = &instance.history;
-                let tail = history.tail.clone();
-                (instance.execution.clone(), history.sealed, tail)
-            };
-            let mut runs = Vec::with_capacity(sealed as usize + tail.len());
-            // A long history has thousands of sealed runs, and they may be on disk. They never change within an execution, so the lock is
-            // released after each of them.
-            for number in 0..sealed {
-                let mut tables = self.shared.tables();
-                let instance = tables.instance(key)?;
-                let Some(instance) = instance.filter(|it| it.execution == execution) else {
-                    break;
-                };
-                let rows = instance.history_rows().clone();
-                runs.push(tables.history(key, &rows, number)?);
-            }
-            if runs.len() == sealed as usize {
-                runs.extend(tail);
-                return Ok(Some(CommittedHistory { execution, runs }));
-            }
-        }
     }
 
     /// Waits until the instance, which need not exist yet, has begun or ended. There is no time limit.

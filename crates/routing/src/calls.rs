@@ -51,8 +51,6 @@ pub(crate) struct Leader<'a> {
     pub(crate) halvings: Option<u8>,
     pub(crate) completions: &'a dyn CompletionHandler,
     pub(crate) held_entities: &'a HeldEntityReports,
-    /// Size limit for the part of a history in one reply, in bytes.
-    pub(crate) page_bytes: usize,
 }
 
 impl Leader<'_> {

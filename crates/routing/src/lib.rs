@@ -49,6 +49,7 @@ mod workers;
 
 pub use blobs::{DueTombstones, TombstoneId};
 pub use calls::cancellations::CancelError;
+pub use calls::history::HistoryStream;
 pub use cleanup::Need;
 pub use completions::{CompletionHandler, CompletionKind, CompletionResult, ForwardedCompletion};
 pub use descendants::TreeObstacle;

@@ -264,7 +264,6 @@ impl PartitionClient {
             halvings: target.halvings,
             completions: &*self.router.0.completions,
             held_entities: &self.router.0.held_entities,
-            page_bytes: usize::MAX,
         };
         leader.serve(call).await
     }

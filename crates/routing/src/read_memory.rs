@@ -5,6 +5,8 @@
 
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::router::Router;
+
 /// Size of a slot. A reply has about half of this, plus the record that filled it.
 const SLOT_BYTES: usize = 4 << 20;
 
@@ -39,6 +41,15 @@ impl ReadMemory {
         let slots = u32::try_from(slots.min(self.slots)).expect("there are few slots");
         let taken = self.free.acquire_many(slots).await;
         taken.expect("the semaphore is never closed")
+    }
+}
+
+impl Router {
+    /// Waits until a read can have this many bytes, or all of the memory for reads if that is less. The caller must not start a
+    /// list or a fold of a history while it holds the permit.
+    pub async fn reserve_for_read(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.0.read_memory.take(bytes.div_ceil(SLOT_BYTES)).await
     }
 }
 

@@ -25,9 +25,6 @@ pub(crate) const CALL: u8 = 0;
 /// go in circles.
 pub(crate) const CALL_TO_PASS_ON: u8 = 3;
 
-/// Size limit for the part of a history in one response, in bytes. Only a single run may be longer.
-const HISTORY_PAGE_BYTES: usize = 8 << 20;
-
 pub(crate) struct RequestHandler {
     partitions: Partitions,
     leaders: Arc<LeaderCache>,
@@ -79,7 +76,6 @@ impl RequestHandler {
                 halvings,
                 completions: &*completions,
                 held_entities: &held_entities,
-                page_bytes: HISTORY_PAGE_BYTES,
             };
             codec::encode_response(call.serve(&leader).await.map_err(|failure| match failure {
                 Failure::Moved(_) => Failure::Moved(Some(partitions.map())),

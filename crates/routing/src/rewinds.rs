@@ -403,7 +403,7 @@ impl Router {
         Ok(topmost)
     }
 
-    /// Reads the state on which the rewind of an instance depends; `None` if it does not exist.
+    /// Reads the state on which the rewind of an instance depends, with the outline of its history; `None` if it does not exist.
     ///
     /// # Errors
     /// [`ReadError`].
@@ -419,7 +419,7 @@ impl Router {
             return Ok(None);
         };
         let runs = client
-            .history(key)
+            .outline(key)
             .await?
             .into_iter()
             .flat_map(|it| it.runs);

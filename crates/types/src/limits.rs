@@ -81,6 +81,9 @@ pub const INLINE_HISTORY_BYTES_MAX: usize = 1 << 20;
 /// Encoded bytes of one streamed history chunk.
 pub const HISTORY_CHUNK_BYTES_MAX: usize = 256 << 10;
 
+/// Bytes after which a page of a history ends, on its way from storage to a reader. It ends with a whole run.
+pub const HISTORY_PAGE_BYTES: u64 = 2 << 20;
+
 /// Bytes at which the growing end of a history is sealed into a row of its own.
 pub const HISTORY_SEAL_BYTES: usize = 32 << 10;
 

@@ -42,6 +42,11 @@ pub(crate) async fn call(
     let pool = agent.and_then(|agent| thread_pool(agent, request.get_ref()));
     let mut asked = asked(service, request).await?;
     asked.pool = pool.filter(|_| service.dependencies.config.pacing);
+    // A worker may accept messages of any size, but the node has to build each of them in its memory.
+    let memory = u32::try_from(service.dependencies.memory.bytes_max()).unwrap_or(u32::MAX);
+    let buildable = memory.saturating_add(service.dependencies.config.work_item_bytes_max);
+    let capabilities = &mut asked.spec.capabilities;
+    capabilities.message_bytes_max.get_or_insert(buildable);
     let sdk = asked.introduction.sdk.as_deref();
     if sdk.is_some_and(user_agent::drops_results_at_stop) {
         // Its items get no grace after the end of the stream.

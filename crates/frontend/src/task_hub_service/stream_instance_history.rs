@@ -3,7 +3,7 @@
 //! A turn changes the history only when it is committed. Workers that process a work item therefore read the same
 //! history as clients, except for the rewinds, which workers must not be shown.
 
-use bytes::Bytes;
+use futures::StreamExt;
 use longhaul_auth::Right;
 use longhaul_dispatch::ItemLocation;
 use longhaul_engine::InstanceKey;
@@ -13,7 +13,7 @@ use tonic::{Request, Status};
 
 use super::TaskHubService;
 use crate::caller::Rights;
-use crate::history_chunks::HistoryChunks;
+use crate::history_chunks::{HistoryChunks, Pages};
 use crate::status;
 use crate::validation::fields::{HISTORY_EXECUTION, HISTORY_ID};
 use crate::validation::rules::{NO_EXECUTION, NO_INSTANCE};
@@ -25,11 +25,12 @@ pub(crate) async fn call(
     let is_for_worker = request.get_ref().for_work_item_processing;
     let (key, history) = read(service, request).await?;
     if !is_for_worker {
-        return Ok(HistoryChunks::new(history).with_numbered_start());
+        return Ok(HistoryChunks::of_pages(history).with_numbered_start());
     }
     let client = service.dependencies.router.client(&key);
-    let chunks = HistoryChunks::new(without_rewinds(history).map_err(status::fault)?);
-    Ok(chunks.then(async move { client.note_history_sent(&key).await }))
+    let pages = history.map(|runs| without_rewinds(runs?).map_err(status::fault));
+    let chunks = HistoryChunks::of_pages(pages.boxed());
+    Ok(chunks.followed_by(async move { client.note_history_sent(&key).await }))
 }
 
 /// Returns the history with its rewinds, for clients that compute turns, because they can process rewinds.
@@ -37,7 +38,7 @@ pub(crate) async fn whole(
     service: &TaskHubService,
     request: Request<StreamInstanceHistoryRequest>,
 ) -> Result<HistoryChunks, Status> {
-    Ok(HistoryChunks::new(read(service, request).await?.1))
+    Ok(HistoryChunks::of_pages(read(service, request).await?.1))
 }
 
 /// Checks that the caller may read a history. Without the right `read`, a worker gets only what a work item would have.
@@ -65,7 +66,7 @@ pub(crate) async fn check_rights(
 async fn read(
     service: &TaskHubService,
     request: Request<StreamInstanceHistoryRequest>,
-) -> Result<(InstanceKey, Vec<Bytes>), Status> {
+) -> Result<(InstanceKey, Pages), Status> {
     let hub = service.hub(request.metadata()).await?;
     let rights = Rights::of(&request);
     let request = request.into_inner();
@@ -73,7 +74,7 @@ async fn read(
     let client = service.dependencies.router.client(&key);
     check_rights(service, rights, &key, request.for_work_item_processing).await?;
     let history = client
-        .history(&key)
+        .stream_history(&key, None)
         .await
         .map_err(|error| status::of_read_error(&error))?
         .ok_or_else(|| HISTORY_ID.reject(&NO_INSTANCE, &key.id))?;
@@ -82,6 +83,10 @@ async fn read(
             let rejection = HISTORY_EXECUTION.reject(&NO_EXECUTION, format_args!("{asked_for:?}"));
             Err(rejection.into())
         }
-        Some(_) | None => Ok((key, history.runs)),
+        Some(_) | None => {
+            let pages = history.pages;
+            let pages = pages.map(|runs| runs.map_err(|error| status::of_read_error(&error)));
+            Ok((key, pages.boxed()))
+        }
     }
 }

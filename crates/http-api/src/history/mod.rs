@@ -4,17 +4,20 @@ mod event;
 mod summary;
 
 use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
 use longhaul_engine::history::Frames;
 use longhaul_engine::history::read::{
     execution_time, is_redelivered, task_queue_of, time_of, worker_of,
 };
 use longhaul_http_types::Time;
 use longhaul_proto::sidecar::HistoryEvent;
+use longhaul_routing::{HistoryStream, ReadError};
 use prost::Message;
 
 use crate::render;
 
-pub(crate) use event::{Context, payload_of};
+pub(crate) use event::Context;
 pub(crate) use summary::Summary;
 
 /// Decodes the events of stored segments, in order. Damaged events are skipped, because the storage layer detects and
@@ -55,6 +58,11 @@ pub(crate) fn render(
     })
 }
 
+/// Returns the whole payload of an encoded event: its input, result or reason.
+pub(crate) fn payload_in(event: Bytes) -> Option<String> {
+    event::payload_of(HistoryEvent::decode(event).ok()?)
+}
+
 /// Which worker received an activity and when, and whether one may have had it before.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Delivery {
@@ -75,6 +83,21 @@ impl Delivery {
             queue: task_queue_of(event).map(str::to_owned),
         }
     }
+}
+
+/// Returns the text that `write` makes of each encoded event and its index, for a response that is sent while the history is read.
+pub(crate) fn written(
+    history: HistoryStream,
+    write: impl Fn(u64, Bytes) -> String + Send + 'static,
+) -> BoxStream<'static, Result<String, ReadError>> {
+    let events = history.pages.map_ok(|runs| {
+        let events = Vec::from_iter(encoded(runs).map(Ok::<Bytes, ReadError>));
+        stream::iter(events)
+    });
+    let events = events.try_flatten().enumerate();
+    events
+        .map(move |(index, event)| event.map(|event| write(index as u64, event)))
+        .boxed()
 }
 
 /// Returns the encoded events of stored segments, in order, without decoding them.

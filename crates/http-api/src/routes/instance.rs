@@ -148,7 +148,7 @@ async fn summary(
         _ => return None,
     };
     let client = api.router().client(&view.key);
-    let history = client.history(&view.key).await.ok()??;
+    let history = client.outline(&view.key).await.ok()??;
     let events = history::encoded(history.runs);
     (history.execution == view.execution)
         .then(|| history::Summary::of(events, view.created_at, view.status))
@@ -374,7 +374,7 @@ pub(super) async fn children(
         Some(cursor) => cursor::open(cursor)?.parse().unwrap_or(0),
         None => 0,
     };
-    let (_permit, history) = super::history::read(&api, &hub, &key).await?;
+    let (_permit, history) = super::history::outline(&api, &hub, &key).await?;
     let created = history::events(history.runs).filter_map(|event| match event.event_type {
         Some(EventType::SubOrchestrationInstanceCreated(it)) => Some((event.event_id, it)),
         _ => None,

@@ -7,9 +7,8 @@ use longhaul_engine::removed::RewindRecord;
 use longhaul_http_types::{
     History, HistoryEventType, PastRewind, PastRewinds, RemovedStep, phrase,
 };
-use longhaul_partition::CommittedHistory;
+use longhaul_partition::HistoryOutline;
 use longhaul_types::limits;
-use tokio::sync::SemaphorePermit;
 
 use super::history::{Parameters, export_of, page_of, payload_of};
 use super::instance::{self, key};
@@ -38,7 +37,7 @@ pub(super) async fn list(
     let rewinds = inspection.rewinds.unwrap_or_default();
     let (mut items, mut dropped) = (Vec::new(), rewinds.count);
     for record in &rewinds.kept {
-        if let Some(events) = client.removed_events(&key, record.number).await? {
+        if let Some(events) = client.outline_of(&key, Some(record.number)).await? {
             items.push(summary(record, events, &path(&hub, &key, record.number)));
             dropped = dropped.saturating_sub(1);
         }
@@ -56,8 +55,11 @@ pub(super) async fn page(
     Query(parameters): Query<Parameters>,
 ) -> JsonResult<History> {
     let (hub, key) = key(&api, &hub, &id)?;
-    let (_permit, events) = read(&api, &hub, &key, number).await?;
-    page_of(&api, events, &path(&hub, &key, number), &parameters)
+    let path = path(&hub, &key, number);
+    match page_of(&api, &key, Some(number), &path, &parameters).await? {
+        Some(page) => ok_json(page),
+        None => Err(not_found(&api, &hub, &key, number).await),
+    }
 }
 
 /// Downloads the full payload of an event that a rewind removed.
@@ -69,8 +71,10 @@ pub(super) async fn payload(
     Path((hub, id, number, index)): Path<(String, String, u32, usize)>,
 ) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
-    let (_permit, events) = read(&api, &hub, &key, number).await?;
-    payload_of(events, &key, index)
+    match payload_of(&api, &key, Some(number), index).await? {
+        Some(payload) => Ok(payload),
+        None => Err(not_found(&api, &hub, &key, number).await),
+    }
 }
 
 /// Downloads the events that a rewind removed, with one line of JSON per event.
@@ -82,30 +86,26 @@ pub(super) async fn export(
     Path((hub, id, number)): Path<(String, String, u32)>,
 ) -> Result<Response, ApiError> {
     let (hub, key) = key(&api, &hub, &id)?;
-    let (_permit, events) = read(&api, &hub, &key, number).await?;
+    let _permit = api.budget().take().await?;
+    let client = api.router().client(&key);
+    let Some(events) = client.stream_history(&key, Some(number)).await? else {
+        return Err(not_found(&api, &hub, &key, number).await);
+    };
     let path = path(&hub, &key, number);
     Ok(export_of(events, &key, path, &format!("rewind-{number}")))
 }
 
-/// Reads the events that a rewind removed. The caller must hold the permit while it processes them.
-async fn read<'a>(
-    api: &'a ApiState,
-    hub: &Hub,
-    key: &InstanceKey,
-    number: u32,
-) -> Result<(SemaphorePermit<'a>, CommittedHistory), ApiError> {
-    let permit = api.budget().take().await?;
-    let client = api.router().client(key);
-    if let Some(events) = client.removed_events(key, number).await? {
-        return Ok((permit, events));
+/// Returns the error for removed events that were not found, because either the instance or the rewind is missing.
+async fn not_found(api: &ApiState, hub: &Hub, key: &InstanceKey, number: u32) -> ApiError {
+    if let Err(no_instance) = instance::view(api, hub, key).await {
+        return no_instance;
     }
-    instance::view(api, hub, key).await?;
     let message = format!("rewind {number} of {} is not on record", key.id);
-    Err(ApiError::not_found(message).hint(phrase!(
+    ApiError::not_found(message).hint(phrase!(
         "rewinds are numbered from 1, and an instance keeps its last {count}, up to {size} MiB",
         count = limits::RECORDED_REWINDS_MAX,
         size = limits::REMOVED_BYTES_MAX >> 20
-    )))
+    ))
 }
 
 fn path(hub: &Hub, key: &InstanceKey, number: u32) -> String {
@@ -113,7 +113,7 @@ fn path(hub: &Hub, key: &InstanceKey, number: u32) -> String {
     format!("{instance}/rewinds/{number}/history")
 }
 
-fn summary(record: &RewindRecord, removed: CommittedHistory, path: &str) -> PastRewind {
+fn summary(record: &RewindRecord, removed: HistoryOutline, path: &str) -> PastRewind {
     let mut rewind = PastRewind {
         number: record.number,
         at: render::time(record.at),

@@ -8,7 +8,7 @@ use longhaul_http_types::{Comparison, RewindPlan, Steps};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::history::read;
+use super::history::outline;
 use super::instance::{key, view};
 use super::{JsonResult, ok_json};
 use crate::api_error::ApiError;
@@ -31,7 +31,7 @@ pub(super) async fn steps(
     Path((hub, id)): Path<(String, String)>,
 ) -> JsonResult<Steps> {
     let (hub, key) = key(&api, &hub, &id)?;
-    let (_permit, history) = read(&api, &hub, &key).await?;
+    let (_permit, history) = outline(&api, &hub, &key).await?;
     let events = Vec::from_iter(history::encoded(history.runs.clone()));
     let Run {
         mut steps,
@@ -112,8 +112,8 @@ pub(super) async fn comparison(
         view(&api, &hub, &right).await?,
     );
     // One permit for both histories, so that two requests cannot wait for each other's second one.
-    let (_permit, history_left) = read(&api, &hub, &left).await?;
-    let history_right = api.router().client(&right).history(&right).await?;
+    let (_permit, history_left) = outline(&api, &hub, &left).await?;
+    let history_right = api.router().client(&right).outline(&right).await?;
     let history_right = history_right.ok_or_else(|| api.no_instance(&hub, &right.id))?;
     let mut steps = compare(
         history::timed_events(history_left.runs),

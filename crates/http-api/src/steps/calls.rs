@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use longhaul_engine::cause::Cause;
+use longhaul_engine::history::outline;
 use longhaul_http_types::{DISPLAY_NAME_TAG, StepKind, Time};
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::{HistoryEvent, TaskFailureDetails};
@@ -14,6 +15,7 @@ use crate::render;
 
 /// Length of the beginning of an input that a step has, in characters.
 const INPUT_CHARS: usize = 160;
+const _: () = assert!(INPUT_CHARS < outline::PAYLOAD_CHARS);
 
 /// The calls of one execution.
 #[derive(Debug, Default)]

@@ -42,7 +42,7 @@ pub(crate) async fn find(router: &Router, root: &InstanceKey) -> Result<Option<O
     let (mut key, mut descendants, mut deepest) = (root.clone(), Vec::new(), None);
     let mut has_other_branches = false;
     while descendants.len() < DEPTH_MAX {
-        let Some(history) = router.client(&key).history(&key).await? else {
+        let Some(history) = router.client(&key).outline(&key).await? else {
             break;
         };
         let Run {

@@ -47,7 +47,7 @@ pub(crate) async fn find(
     }
     let mut search = Search::default();
     search.errors.insert(error_of(&origin.step));
-    if let Some(history) = router.client(root).history(root).await? {
+    if let Some(history) = router.client(root).outline(root).await? {
         search.add_run(&root.id, &Run::of(history.runs));
     }
     let (mut lookups, mut histories) = (0, 0);
@@ -62,7 +62,7 @@ pub(crate) async fn find(
                 it.status == Status::Failed && parent == Some(&*child.step.instance_id)
             });
             if let Some(view) = view {
-                if can_read && let Some(history) = router.client(&key).history(&key).await? {
+                if can_read && let Some(history) = router.client(&key).outline(&key).await? {
                     histories += 1;
                     let run = Run::of(history.runs);
                     if run.failed_step.is_some() {

@@ -303,7 +303,7 @@ async fn past(api: &ApiState, key: &InstanceKey, inspection: &Inspection) -> Pas
     // Without the history, the explanation is only less precise, so an error is ignored.
     if has_steps
         && record.history_events <= EVENTS_MAX
-        && let Ok(Some(history)) = api.router().client(key).history(key).await
+        && let Ok(Some(history)) = api.router().client(key).outline(key).await
     {
         past = read(history::events(history.runs.clone()));
         past.progress = Progress::of(history.runs);

@@ -409,9 +409,9 @@ impl<'a> WorkerPool<'a> {
             let (part, advice) = match group.kind {
                 WorkKind::Orchestration => (
                     "history",
-                    "raise the message limit of the workers and work_items.message_max; or, if the history is long, start a \
-                     worker that streams histories, such as one in .NET; or terminate the instance, and use smaller payloads \
-                     or continue-as-new in its code",
+                    "raise the message limit of the workers and work_items.message_max, or memory.messages for Node.js workers; or, if \
+                     the history is long, start a worker that streams histories, such as one in .NET; or terminate the instance, \
+                     and use smaller payloads or continue-as-new in its code",
                 ),
                 WorkKind::Activity => (
                     "input",

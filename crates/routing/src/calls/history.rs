@@ -1,8 +1,11 @@
-//! Reads histories, page by page.
+//! Reads histories, page by page. No reader holds a whole history: it takes an outline, folds the pages, or streams them.
 
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use longhaul_engine::InstanceKey;
-use longhaul_partition::CommittedHistory;
+use longhaul_engine::history::outline;
+use longhaul_partition::{HistoryOutline, HistoryPage, HistoryPosition, RunStart};
 use longhaul_proto::routing::v1::{request, response};
 use longhaul_proto::storage::v1 as stored;
 use longhaul_types::ExecutionId;
@@ -13,48 +16,129 @@ use crate::codec::values::{execution, execution_to_wire, key, key_to_wire};
 use crate::errors::{Failure, ReadError};
 use crate::partition_client::PartitionClient;
 
+/// Memory that a fold reserves if its history has several pages, for a page and the result.
+const FOLD_BYTES: u64 = 16 << 20;
+
+const REPLACED: &str =
+    "the instance was purged, rewound or continued as new while its history was being read";
+
+/// A history whose pages are read when the receiver is ready for them.
+pub struct HistoryStream {
+    /// Its execution.
+    pub execution: ExecutionId,
+    /// Its size in bytes when the read began; 0 if the leader is a node of release 0.5.
+    pub bytes: u64,
+    /// The runs of framed events on each page. It ends with an error if the execution is replaced before the last page.
+    pub pages: BoxStream<'static, Result<Vec<Bytes>, ReadError>>,
+}
+
 impl PartitionClient {
-    /// Returns an instance's committed history. The read sees everything that was acknowledged before the call.
+    /// Returns the outline of an instance's committed history. The read sees everything that was acknowledged before the call.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn history(&self, key: &InstanceKey) -> Result<Option<CommittedHistory>, ReadError> {
-        if let Some(history) = self
-            .read_alone(async |partition| partition.history(key).await)
-            .await
-        {
-            return Ok(history?);
-        }
-        self.read_pages(key, None).await
+    pub async fn outline(&self, key: &InstanceKey) -> Result<Option<HistoryOutline>, ReadError> {
+        self.outline_of(key, None).await
     }
 
-    /// Returns the events that a rewind has removed, with the execution that it replaced; `None` if they are not kept.
+    /// Does the same, or with `rewind` returns the outline of the events that this rewind has removed; `None` if they are not kept.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn removed_events(
-        &self,
-        key: &InstanceKey,
-        rewind: u32,
-    ) -> Result<Option<CommittedHistory>, ReadError> {
-        self.read_pages(key, Some(rewind)).await
-    }
-
-    async fn read_pages(
+    pub async fn outline_of(
         &self,
         key: &InstanceKey,
         rewind: Option<u32>,
-    ) -> Result<Option<CommittedHistory>, ReadError> {
-        let mut read = Read::default();
-        loop {
-            let (key, known) = (key.clone(), read.known());
-            let Some(page) = self.call(History { key, rewind, known }).await? else {
-                return Ok(None);
+    ) -> Result<Option<HistoryOutline>, ReadError> {
+        let start = |execution: ExecutionId| HistoryOutline {
+            execution,
+            runs: Vec::new(),
+        };
+        self.fold_history(key, rewind, start, |history, runs| {
+            history.runs.extend(runs.into_iter().map(outline::of));
+        })
+        .await
+    }
+
+    /// Creates a value with `start`, and calls `add` with it for the runs of each page of a history. Starts over if the execution is
+    /// replaced meanwhile. `rewind` is as for [`Self::outline_of`].
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn fold_history<T>(
+        &self,
+        key: &InstanceKey,
+        rewind: Option<u32>,
+        start: impl Fn(ExecutionId) -> T,
+        add: impl Fn(&mut T, Vec<Bytes>),
+    ) -> Result<Option<T>, ReadError> {
+        let (mut folded, mut known, mut memory) = (None::<T>, None, None);
+        while let Some(page) = self.history_page(key, rewind, known).await? {
+            known = page.next();
+            let mut value = match folded.take() {
+                Some(value) if page.offset > 0 => value,
+                _ => start(page.execution),
             };
-            if !read.add(page) {
-                return Ok(read.history);
+            add(&mut value, page.runs);
+            if known.is_none() {
+                return Ok(Some(value));
+            }
+            folded = Some(value);
+            if memory.is_none() {
+                memory = Some(self.router.reserve_for_read(FOLD_BYTES).await);
             }
         }
+        Ok(None)
+    }
+
+    /// Reads the first page of a history, and returns all pages as a stream. `rewind` is as for [`Self::outline_of`].
+    ///
+    /// # Errors
+    /// [`ReadError`].
+    pub async fn stream_history(
+        &self,
+        key: &InstanceKey,
+        rewind: Option<u32>,
+    ) -> Result<Option<HistoryStream>, ReadError> {
+        let Some(first) = self.history_page(key, rewind, None).await? else {
+            return Ok(None);
+        };
+        let (client, key) = (self.clone(), key.clone());
+        let later = stream::try_unfold(first.next(), move |known| {
+            client.clone().later_page(key.clone(), rewind, known)
+        });
+        Ok(Some(HistoryStream {
+            execution: first.execution,
+            bytes: first.history_bytes,
+            pages: stream::iter([Ok(first.runs)]).chain(later).fuse().boxed(),
+        }))
+    }
+
+    /// Returns the runs at a position and the next position; `None` without a position.
+    async fn later_page(
+        self,
+        key: InstanceKey,
+        rewind: Option<u32>,
+        known: Option<HistoryPosition>,
+    ) -> Result<Option<(Vec<Bytes>, Option<HistoryPosition>)>, ReadError> {
+        if known.is_none() {
+            return Ok(None);
+        }
+        let page = self.history_page(&key, rewind, known).await?;
+        let page = page.filter(|it| it.offset > 0);
+        let page = page.ok_or(ReadError::Unavailable(REPLACED.into()))?;
+        let next = page.next();
+        Ok(Some((page.runs, next)))
+    }
+
+    async fn history_page(
+        &self,
+        key: &InstanceKey,
+        rewind: Option<u32>,
+        known: Option<HistoryPosition>,
+    ) -> Result<Option<HistoryPage>, ReadError> {
+        let key = key.clone();
+        Ok(self.call(History { key, rewind, known }).await?)
     }
 
     /// Tells the leader that the whole history of an instance was sent to the worker that has its turn. If that fails, the
@@ -70,24 +154,7 @@ pub(crate) struct History {
     pub(crate) key: InstanceKey,
     /// Selects the events that the rewind with this number has removed, instead of the current history.
     pub(crate) rewind: Option<u32>,
-    pub(crate) known: Option<KnownHistory>,
-}
-
-/// The part of a history that the caller has already. It stays valid, because a history only grows within an execution.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KnownHistory {
-    pub(crate) execution: ExecutionId,
-    pub(crate) bytes: u64,
-}
-
-/// A part of a history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HistoryPage {
-    pub(crate) execution: ExecutionId,
-    /// Offset of this part in the history, in bytes.
-    pub(crate) offset: u64,
-    pub(crate) runs: Vec<Bytes>,
-    pub(crate) has_more: bool,
+    pub(crate) known: Option<HistoryPosition>,
 }
 
 impl Call for History {
@@ -95,17 +162,17 @@ impl Call for History {
     type Message = request::History;
 
     async fn perform(self, leader: &Leader<'_>) -> Result<Self::Reply, Failure> {
-        let history = match self.rewind {
-            None => leader.partition.history(&self.key).await?,
-            Some(rewind) => leader.partition.removed_events(&self.key, rewind).await?,
-        };
-        Ok(history.map(|it| page(it, self.known, leader.page_bytes)))
+        let known = self.known.as_ref();
+        let page = leader.partition.history_page(&self.key, self.rewind, known);
+        Ok(page.await?)
     }
 
     fn encode(&self) -> Request {
         let known = self.known.as_ref().map(|known| request::Known {
             execution_id: execution_to_wire(&known.execution),
             bytes: known.bytes,
+            run: known.run.number,
+            run_offset: known.run.offset,
         });
         let key = Some(key_to_wire(&self.key));
         Request::History(request::History {
@@ -116,14 +183,16 @@ impl Call for History {
     }
 
     fn decode(message: Self::Message) -> Result<Self, Malformed> {
-        let known = message.known.map(
-            |request::Known {
-                 execution_id,
-                 bytes,
-             }| {
-                execution(&execution_id).map(|execution| KnownHistory { execution, bytes })
-            },
-        );
+        let known = message.known.map(|known| {
+            execution(&known.execution_id).map(|execution| HistoryPosition {
+                execution,
+                bytes: known.bytes,
+                run: RunStart {
+                    number: known.run,
+                    offset: known.run_offset,
+                },
+            })
+        });
         Ok(Self {
             key: key(message.key)?,
             rewind: message.rewind,
@@ -137,6 +206,9 @@ impl Call for History {
             offset: page.offset,
             encoded_runs: page.runs,
             has_more: page.has_more,
+            next_run: page.next_run.number,
+            next_run_offset: page.next_run.offset,
+            history_bytes: page.history_bytes,
         });
         Response::History(response::History { page })
     }
@@ -150,6 +222,11 @@ impl Call for History {
             offset: page.offset,
             runs: page.encoded_runs,
             has_more: page.has_more,
+            next_run: RunStart {
+                number: page.next_run,
+                offset: page.next_run_offset,
+            },
+            history_bytes: page.history_bytes,
         }))
     }
 }
@@ -181,127 +258,5 @@ impl Call for HistorySent {
 
     fn decode_reply(response: Response) -> Result<Self::Reply, Malformed> {
         variant!(Done, response).map(drop)
-    }
-}
-
-/// Returns the next part of a history after the known one. It ends with a whole run, and has at most `page_bytes`
-/// unless its first run is longer. Runs may have been joined or split since the last part was read, but only between
-/// events.
-fn page(history: CommittedHistory, known: Option<KnownHistory>, page_bytes: usize) -> HistoryPage {
-    let CommittedHistory { execution, runs } = history;
-    let total: u64 = runs.iter().map(|run| run.len() as u64).sum();
-    let offset = known
-        .filter(|known| known.execution == execution && known.bytes <= total)
-        .map_or(0, |known| known.bytes);
-    let mut page = HistoryPage {
-        execution,
-        offset,
-        runs: Vec::new(),
-        has_more: false,
-    };
-    let mut skip = offset;
-    let mut bytes = 0;
-    for mut run in runs {
-        if skip >= run.len() as u64 {
-            skip -= run.len() as u64;
-            continue;
-        }
-        run = run.slice(usize::try_from(skip).expect("less than the run")..);
-        skip = 0;
-        if !page.runs.is_empty() && bytes + run.len() > page_bytes {
-            page.has_more = true;
-            break;
-        }
-        bytes += run.len();
-        page.runs.push(run);
-    }
-    page
-}
-
-/// A history that is read page by page.
-#[derive(Default)]
-struct Read {
-    history: Option<CommittedHistory>,
-    bytes: u64,
-}
-
-impl Read {
-    fn known(&self) -> Option<KnownHistory> {
-        let history = self.history.as_ref()?;
-        Some(KnownHistory {
-            execution: history.execution.clone(),
-            bytes: self.bytes,
-        })
-    }
-
-    /// Adds a page, which continues the last one or begins another execution. Returns whether there are more pages.
-    fn add(&mut self, page: HistoryPage) -> bool {
-        let bytes: u64 = page.runs.iter().map(|run| run.len() as u64).sum();
-        self.bytes = page.offset + bytes;
-        match &mut self.history {
-            Some(history) if page.offset > 0 => history.runs.extend(page.runs),
-            _ => {
-                self.history = Some(CommittedHistory {
-                    execution: page.execution,
-                    runs: page.runs,
-                });
-            }
-        }
-        page.has_more
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn history(runs: &[&'static str]) -> CommittedHistory {
-        CommittedHistory {
-            execution: ExecutionId::new("e"),
-            runs: runs
-                .iter()
-                .map(|run| Bytes::from_static(run.as_bytes()))
-                .collect(),
-        }
-    }
-
-    fn known(execution: &str, bytes: u64) -> Option<KnownHistory> {
-        Some(KnownHistory {
-            execution: ExecutionId::new(execution),
-            bytes,
-        })
-    }
-
-    fn texts(page: &HistoryPage) -> Vec<&str> {
-        let runs = page.runs.iter();
-        runs.map(|run| std::str::from_utf8(run).expect("text"))
-            .collect()
-    }
-
-    #[test]
-    fn pages_follow_each_other_in_whole_runs() {
-        let runs = ["aaaa", "bb", "", "ccccccccc", "d"];
-        let first = page(history(&runs), None, 6);
-        assert_eq!((texts(&first), first.has_more), (vec!["aaaa", "bb"], true));
-        let second = page(history(&runs), known("e", 6), 6);
-        assert_eq!((texts(&second), second.has_more), (vec!["ccccccccc"], true));
-        let third = page(history(&runs), known("e", 15), 6);
-        assert_eq!((texts(&third), third.has_more), (vec!["d"], false));
-        let fourth = page(history(&runs), known("e", 16), 6);
-        assert_eq!((texts(&fourth), fourth.has_more), (vec![], false));
-    }
-
-    #[test]
-    fn runs_that_were_joined_since_are_cut_where_the_reader_was() {
-        let page = page(history(&["aaaabbcc"]), known("e", 4), 100);
-        assert_eq!((texts(&page), page.offset), (vec!["bbcc"], 4));
-    }
-
-    #[test]
-    fn another_execution_is_read_from_its_beginning() {
-        for known in [known("other", 4), known("e", 9)] {
-            let page = page(history(&["aaaa", "bb"]), known, 100);
-            assert_eq!((texts(&page), page.offset), (vec!["aaaa", "bb"], 0));
-        }
     }
 }

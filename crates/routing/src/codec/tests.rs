@@ -15,7 +15,9 @@ use longhaul_engine::query::{
 use longhaul_engine::rewind::Obstacle;
 use longhaul_engine::search::{Direction, SearchPage};
 use longhaul_engine::{Command, InstanceKey, InstanceView, Reply, RequestId, Status};
-use longhaul_partition::{ComputedOutcome, NeededBlobs, WaitFor};
+use longhaul_partition::{
+    ComputedOutcome, HistoryPage, HistoryPosition, NeededBlobs, RunStart, WaitFor,
+};
 use longhaul_types::{ExecutionId, HubId, InstanceId, NodeId, Timestamp};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::*;
@@ -24,7 +26,7 @@ use proptest::{option, sample};
 use super::*;
 use crate::calls::blobs::{FindNeededBlobs, Tombstones};
 use crate::calls::entities::{Entity, QueryEntities};
-use crate::calls::history::{History, HistoryPage, HistorySent, KnownHistory};
+use crate::calls::history::{History, HistorySent};
 use crate::calls::horizons::ReadHorizon;
 use crate::calls::hubs::{Count, GetLoad, RemoveHub};
 use crate::calls::instances::{Children, Inspect, View, Wait};
@@ -258,13 +260,23 @@ fn any_page() -> impl Strategy<Value = HistoryPage> {
         any::<u64>(),
         vec(any_bytes(), 0..3),
         any::<bool>(),
+        any_run_start(),
+        any::<u64>(),
     );
-    parts.prop_map(|(execution, offset, runs, has_more)| HistoryPage {
-        execution,
-        offset,
-        runs,
-        has_more,
-    })
+    parts.prop_map(
+        |(execution, offset, runs, has_more, next_run, history_bytes)| HistoryPage {
+            execution,
+            offset,
+            runs,
+            has_more,
+            next_run,
+            history_bytes,
+        },
+    )
+}
+
+fn any_run_start() -> impl Strategy<Value = RunStart> {
+    any::<(u32, u64)>().prop_map(|(number, offset)| RunStart { number, offset })
 }
 
 fn any_failure() -> impl Strategy<Value = Failure> {
@@ -353,8 +365,14 @@ fn reads_of_one_instance_are_decoded_as_encoded() {
     );
     check(any_key().prop_map(Children), any_candidates());
     check(any_key().prop_map(Inspect), option::of(any_inspection()));
-    let known = (any_execution(), any::<u64>())
-        .prop_map(|(execution, bytes)| KnownHistory { execution, bytes });
+    let known =
+        (any_execution(), any::<u64>(), any_run_start()).prop_map(|(execution, bytes, run)| {
+            HistoryPosition {
+                execution,
+                bytes,
+                run,
+            }
+        });
     let history = (any_key(), any::<Option<u32>>(), option::of(known))
         .prop_map(|(key, rewind, known)| History { key, rewind, known });
     check(history, option::of(any_page()));

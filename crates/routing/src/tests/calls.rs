@@ -48,7 +48,7 @@ async fn changes_through_one_node_are_visible_on_all_others() {
             let client = cluster.router(other).client(&key(&id));
             let view = client.view(&key(&id)).await.expect("read").expect("there");
             assert_eq!(view.input.as_deref(), Some(id.as_bytes()));
-            let history = client.history(&key(&id)).await.expect("read");
+            let history = client.outline(&key(&id)).await.expect("read");
             let history = history.expect("there");
             assert_eq!(history.execution, view.execution);
             assert_eq!(client.children(&key(&id)).await, Ok(Default::default()));

@@ -1,6 +1,7 @@
 //! Tests of calls between nodes.
 
 mod calls;
+mod histories;
 mod leaders;
 mod removed_events;
 mod rewinds;

@@ -53,7 +53,7 @@ async fn removed_events_are_read_through_every_node() {
 
     for node in REPLICAS.into_iter().chain([BYSTANDER]) {
         let client = cluster.router(node).client(&key);
-        let removed = client.removed_events(&key, 1).await.expect("read");
+        let removed = client.outline_of(&key, Some(1)).await.expect("read");
         let removed = removed.expect("kept");
         assert_eq!(
             (&removed.execution, removed.runs),
@@ -61,7 +61,7 @@ async fn removed_events_are_read_through_every_node() {
         );
         assert!(
             client
-                .removed_events(&key, 2)
+                .outline_of(&key, Some(2))
                 .await
                 .expect("read")
                 .is_none()

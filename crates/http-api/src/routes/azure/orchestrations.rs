@@ -4,6 +4,9 @@ use std::ops::Range;
 
 use axum::Json;
 use axum::extract::{Path, State};
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, stream};
 use longhaul_engine::history::numbered_start;
 use longhaul_engine::query::StatusSet;
 use longhaul_engine::search::{Direction, InstanceSearch};
@@ -217,19 +220,25 @@ pub(super) async fn history(
     State(api): State<ApiState>,
     Named(hub): Named,
     Path((id, execution)): Path<(String, String)>,
-) -> Result<Json<Value>, ApiError> {
+) -> Result<Response, ApiError> {
     let view = read(&api, &hub, &id).await?;
     let _permit = api.budget().take().await?;
-    let history = api.router().client(&view.key).history(&view.key).await?;
+    let client = api.router().client(&view.key);
+    let history = client.stream_history(&view.key, None).await?;
     let history = history.filter(|history| history.execution.as_str() == execution);
     let history = history.ok_or_else(|| {
         ApiError::not_found(format!("{id} has no history of execution {execution}"))
             .hint("only that of the current execution is kept")
     })?;
-    let events = history::encoded(history.runs);
-    let events = events.map(|event| numbered_start(&event).unwrap_or(event));
-    let events = events.map(|event| wire::message("HistoryEvent", event));
-    Ok(Json(json!({ "history": events.collect::<Vec<_>>() })))
+    let events = history::written(history, |index, event| {
+        let event = numbered_start(&event).unwrap_or(event);
+        let separator = if index == 0 { "" } else { "," };
+        format!("{separator}{}", wire::message("HistoryEvent", event))
+    });
+    let text = |text: &str| stream::iter([Ok(text.to_owned())]);
+    let json = text(r#"{"history":["#).chain(events).chain(text("]}"));
+    let body = axum::body::Body::from_stream(json);
+    Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl Waiting {
 
     /// Returns the number of the instance's committed events after those of its first turn.
     async fn later_events(&self) -> usize {
-        let history = self.partition.history(&key("a")).await;
+        let history = self.partition.history_page(&key("a"), None, None).await;
         let runs = history.expect("readable").expect("exists").runs;
         let events: usize = runs
             .into_iter()

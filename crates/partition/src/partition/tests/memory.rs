@@ -4,6 +4,7 @@ use longhaul_engine::Status;
 use longhaul_engine::batch::{BatchResponse, OperationResult};
 use longhaul_engine::command::ReusePolicy;
 use longhaul_engine::history::entity_event::{self, OperationText};
+use longhaul_types::ExecutionId;
 
 use super::*;
 use crate::testing::creation;

@@ -1,13 +1,20 @@
 //! Tests that a server with little memory stays within its limit while clients read large amounts of data.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::pin::pin;
 use std::process::Stdio;
 use std::time::Duration;
 
 use futures::future::join_all;
+use longhaul_proto::sidecar::history_event::EventType;
+use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
 use longhaul_proto::sidecar::{
-    CreateInstanceRequest, InstanceQuery, QueryInstancesRequest, QueryInstancesResponse,
+    ActivityResponse, CompleteOrchestrationAction, CreateInstanceRequest, GetWorkItemsRequest,
+    InstanceQuery, OrchestrationStatus, OrchestratorAction, OrchestratorResponse,
+    QueryInstancesRequest, QueryInstancesResponse, ScheduleTaskAction,
+    StreamInstanceHistoryRequest, WorkerCapability, work_item,
 };
 
 use crate::binary::dev::{Dev, Stub, longhaul};
@@ -107,4 +114,136 @@ async fn concurrent_lists_of_large_records_stay_within_the_limit() {
     }
     listed.sort();
     assert_eq!(listed, ids);
+}
+
+/// Runs the instance `long`, whose `steps` activities each return a large result.
+async fn run_long(mut stub: Stub, steps: i32) {
+    start(&mut stub, "long", None).await;
+    let request = GetWorkItemsRequest {
+        capabilities: vec![WorkerCapability::HistoryStreaming.into()],
+        ..GetWorkItemsRequest::default()
+    };
+    let items = stub.get_work_items(request).await;
+    let (mut items, mut id) = (items.expect("a stream").into_inner(), 0);
+    while id <= steps {
+        let item = items.message().await.expect("open").expect("an item");
+        let completion_token = item.completion_token;
+        match item.request {
+            Some(work_item::Request::OrchestratorRequest(turn)) => {
+                let action = match id < steps {
+                    true => OrchestratorActionType::ScheduleTask(ScheduleTaskAction {
+                        name: "Step".to_owned(),
+                        ..ScheduleTaskAction::default()
+                    }),
+                    false => {
+                        OrchestratorActionType::CompleteOrchestration(CompleteOrchestrationAction {
+                            orchestration_status: OrchestrationStatus::Completed.into(),
+                            ..CompleteOrchestrationAction::default()
+                        })
+                    }
+                };
+                let response = OrchestratorResponse {
+                    instance_id: turn.instance_id,
+                    completion_token,
+                    actions: vec![OrchestratorAction {
+                        id,
+                        orchestrator_action_type: Some(action),
+                    }],
+                    ..OrchestratorResponse::default()
+                };
+                let completed = stub.complete_orchestrator_task(response).await;
+                completed.expect("accepted");
+                id += 1;
+            }
+            Some(work_item::Request::ActivityRequest(activity)) => {
+                let response = ActivityResponse {
+                    instance_id: activity
+                        .orchestration_instance
+                        .unwrap_or_default()
+                        .instance_id,
+                    completion_token,
+                    task_id: activity.task_id,
+                    result: Some("x".repeat(PAYLOAD_BYTES)),
+                    ..ActivityResponse::default()
+                };
+                let completed = stub.complete_activity_task(response).await;
+                completed.expect("accepted");
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns the number of whole results in the streamed history of `long`.
+async fn streamed_results(mut stub: Stub, for_work_item_processing: bool) -> usize {
+    let request = StreamInstanceHistoryRequest {
+        instance_id: "long".to_owned(),
+        execution_id: None,
+        for_work_item_processing,
+    };
+    let chunks = stub.stream_instance_history(request).await;
+    let (mut chunks, mut results) = (chunks.expect("a stream").into_inner(), 0);
+    while let Some(chunk) = chunks.message().await.expect("a chunk") {
+        for event in chunk.events {
+            if let Some(EventType::TaskCompleted(completed)) = event.event_type {
+                results +=
+                    usize::from(completed.result.is_some_and(|it| it.len() == PAYLOAD_BYTES));
+            }
+        }
+    }
+    results
+}
+
+/// Returns at most the first megabyte of the response to a `GET` below the instance `long`.
+async fn get(dev: &Dev, path: &str) -> String {
+    let address = dev
+        .told("Dashboard")
+        .trim_start_matches("http://")
+        .to_owned();
+    let request = format!(
+        "GET /api/v1/hubs/reports/orchestrations/long{path} HTTP/1.0\r\nHost: {address}\r\n\r\n"
+    );
+    let response = tokio::task::spawn_blocking(move || {
+        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+        stream.write_all(request.as_bytes())?;
+        stream.take(1 << 20).read_to_string(&mut response)?;
+        Ok::<_, std::io::Error>(response)
+    });
+    response.await.expect("no panic").expect("a response")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_of_a_long_history_never_hold_all_of_it() {
+    const STEPS: usize = 64;
+    let data = tempfile::tempdir().expect("a directory");
+    let dev = limited(data.path());
+    run_long(dev.stub("reports").await, STEPS as i32).await;
+    // Reads must not find memory that the allocator has kept from the writes.
+    dev.stop(rustix::process::Signal::TERM);
+    let dev = limited(data.path());
+    let stub = dev.stub("reports").await;
+    page(stub.clone(), false, None).await;
+    let below = resident_mib(&dev) + ((STEPS * PAYLOAD_BYTES) >> 20);
+
+    let streams = [false, true].map(|is_for_worker| streamed_results(stub.clone(), is_for_worker));
+    let (results, peak) = with_peak(&dev, join_all(streams)).await;
+    assert_eq!(results, [STEPS; 2]);
+    assert!(peak < below, "streams took {peak} MiB");
+
+    for (path, expected) in [
+        ("", r#""status":"Completed""#),
+        ("/steps", r#""call":64"#),
+        ("/children", r#""items":[]"#),
+        ("/history?order=desc&cut=10", r#""index":0"#),
+        ("/history/export", "ExecutionStarted"),
+        ("/rewind-plan?reopen=true&from=Step&call=64", "Step"),
+    ] {
+        let (responses, peak) = with_peak(&dev, join_all([get(&dev, path), get(&dev, path)])).await;
+        for response in responses {
+            let status = response.lines().next().unwrap_or_default();
+            assert!(status.ends_with("200 OK"), "{path}: {response}");
+            assert!(response.contains(expected), "{path}: {response}");
+        }
+        assert!(peak < below, "{path} took {peak} MiB");
+    }
 }
