@@ -373,7 +373,7 @@ mod tests {
                 ..Default::default()
             })
         };
-        let halves = |extra| turn(vec![carrying(50_000), carrying(50_000 + extra)]);
+        let halves = |extra: usize| turn(vec![carrying(50_000), carrying(50_000 + extra)]);
         assert_eq!(trimmed(&halves(0)).unwrap(), None);
         let rejection = trimmed(&halves(1)).unwrap_err();
         assert_eq!(rejection.code(), tonic::Code::ResourceExhausted);

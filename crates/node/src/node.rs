@@ -282,6 +282,8 @@ impl Node {
             links,
         };
         node.background = Background::start(config, &node, data, member.calls.clone());
+        let sending = tokio::spawn(node.router.clone().send_again(pending));
+        node.background.add(AbortOnDropHandle::new(sending));
         let repairing = rejoin::start_jobs(&node, data, &member.formation);
         node.background.add(repairing);
         let recording = node.hubs.clone().record_retention(id, setup.sets_retention);

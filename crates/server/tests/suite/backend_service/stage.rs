@@ -71,6 +71,7 @@ impl Stage {
             nodes,
             partitions,
             plain: true,
+            settings: "",
         })
         .expect("loopback addresses and directories can be had");
         lab.start_all().await.expect("the nodes start");
