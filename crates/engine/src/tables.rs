@@ -161,6 +161,15 @@ pub trait Tables {
     /// Returns how many bytes of records, lists and histories were read from storage so far: see [`crate::ReadBudget`].
     fn read_bytes(&self) -> u64;
 
+    /// Lets a leader that is looking for work pass over an instance or entity whose history or lists have failed with `fault`. Its
+    /// record then looks absent to such searches.
+    ///
+    /// # Errors
+    /// `fault`, unless the search may continue.
+    fn pass_over(&mut self, _key: &InstanceKey, fault: TableFault) -> Result<(), TableFault> {
+        Err(fault)
+    }
+
     /// Stores a sealed run of history; `number` counts from 0 within the execution.
     fn put_history(
         &mut self,

@@ -20,8 +20,9 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use longhaul_engine::command::Batch;
-use longhaul_engine::{Command, Tables, footprint};
+use longhaul_engine::command::{Batch, PurgeTarget};
+use longhaul_engine::split::key_of;
+use longhaul_engine::{Command, InstanceKey, Tables, footprint};
 use longhaul_replication::{Group, ProposeError as Failure};
 use longhaul_storage::PartitionTables;
 use longhaul_storage::records::encode_batch;
@@ -133,12 +134,30 @@ pub(crate) async fn run(
 
 /// Rejects a command for a damaged instance or entity, because applying it would stop this replica.
 fn check_readable(tables: &mut PartitionTables, command: &Command) -> Result<(), ProposeError> {
-    let key = longhaul_engine::split::key_of(command).filter(|_| tables.rows().is_damaged());
-    match key.is_some_and(|key| tables.instance(key).is_err() || tables.entity(key).is_err()) {
+    match tables.rows().is_damaged() && meets_damage(tables, command) {
         true => Err(ProposeError::NotApplied(
             "the instance's stored data is damaged; see `longhaul cluster health`",
         )),
         false => Ok(()),
+    }
+}
+
+fn meets_damage(tables: &mut PartitionTables, command: &Command) -> bool {
+    let is_damaged = |tables: &mut PartitionTables, key: &InstanceKey| {
+        tables.is_passed_over(key) || tables.instance(key).is_err() || tables.entity(key).is_err()
+    };
+    match command {
+        Command::Once { command, .. } | Command::By { command, .. } => {
+            meets_damage(tables, command)
+        }
+        // An instance with a damaged payload can be purged, unless its payloads are searched for references.
+        Command::Purge { targets } => targets.iter().any(|PurgeTarget { key, .. }| {
+            match key.id.is_entity() || tables.purge_reads_payloads(key.hub) {
+                true => is_damaged(tables, key),
+                false => tables.instance_outline(key).is_err(),
+            }
+        }),
+        _ => key_of(command).is_some_and(|key| is_damaged(tables, key)),
     }
 }
 

@@ -35,7 +35,7 @@ mod search_index;
 mod tests;
 mod waiting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -109,6 +109,8 @@ pub struct PartitionTables {
     unread: Option<TableFault>,
     /// See [`PartitionTables::skipping_damage`].
     skips_damage: bool,
+    /// See [`Tables::pass_over`].
+    passed_over: BTreeSet<InstanceKey>,
 }
 
 /// Number and size of the records in memory.
@@ -191,6 +193,7 @@ impl PartitionTables {
             absent: None,
             unread: None,
             skips_damage: false,
+            passed_over: BTreeSet::new(),
         })
     }
 
@@ -305,6 +308,12 @@ impl PartitionTables {
         result
     }
 
+    /// Returns whether the leader [passes over](Tables::pass_over) an instance or entity.
+    #[must_use]
+    pub fn is_passed_over(&self, key: &InstanceKey) -> bool {
+        self.passed_over.contains(key)
+    }
+
     /// Finds a record in memory, or reads it into memory.
     fn locate(&mut self, key: &InstanceKey) -> Result<Option<CacheSlot>, TableFault> {
         let known = self.record_cache.find_again(key);
@@ -326,6 +335,9 @@ impl PartitionTables {
     }
 
     fn record(&mut self, key: &InstanceKey) -> Result<Option<&Record>, TableFault> {
+        if self.skips_damage && self.is_passed_over(key) {
+            return Ok(None);
+        }
         let slot_id = match self.locate(key) {
             Err(fault) if self.skips_damage && says_damaged(&fault.reason) => None,
             located => located?,
@@ -362,6 +374,7 @@ impl PartitionTables {
     }
 
     fn remove_record(&mut self, key: &InstanceKey) {
+        self.passed_over.remove(key);
         self.load_outline_for_removal(key);
         if let Some(slot_id) = self.locate_replaced(key) {
             let before = self.record_cache.status(slot_id);
@@ -463,6 +476,14 @@ impl Tables for PartitionTables {
 
     fn read_bytes(&self) -> u64 {
         self.read_bytes + self.lists.read_bytes + self.runs.read_bytes
+    }
+
+    fn pass_over(&mut self, key: &InstanceKey, fault: TableFault) -> Result<(), TableFault> {
+        if !self.skips_damage || !says_damaged(&fault.reason) {
+            return Err(fault);
+        }
+        self.passed_over.insert(key.clone());
+        Ok(())
     }
 
     fn put_history(

@@ -294,7 +294,8 @@ impl Claim<'_> {
             worker,
             operations_max,
             token,
-        )?;
+        );
+        let work = work.or_else(|fault| self.tables.pass_over(item.key(), fault).map(|()| None))?;
         let Some((mut body, mut claimed)) = work else {
             dispatcher.tracker.remove(&item);
             dispatcher.holds.remove(&item);

@@ -194,7 +194,10 @@ impl Symptoms {
         let mut runs = instance.history.tail.clone();
         let is_known = self.flags.contains_key(key) || self.entity_waits.contains(key);
         for number in (sealed.saturating_sub(RUNS_MAX)..sealed).rev() {
-            runs.insert(0, tables.history(key, &rows, number)?);
+            match tables.history(key, &rows, number) {
+                Ok(run) => runs.insert(0, run),
+                Err(fault) => return tables.pass_over(key, fault).map(|()| 0),
+            }
             if number + 1 == sealed && !is_known && !may_need_attention(&runs) {
                 break;
             }

@@ -4,10 +4,10 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::PathBuf;
 
 use futures::future::join_all;
-use longhaul_client::{Client, Detail};
+use longhaul_client::{Client, Detail, Reach};
 use longhaul_proto::admin::v1::GetClusterRequest;
 use longhaul_proto::admin::v1::admin_client::AdminClient;
-use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest};
+use longhaul_proto::sidecar::{CreateInstanceRequest, GetWorkItemsRequest, OrchestratorResponse};
 use longhaul_server::server::Server;
 use tempfile::TempDir;
 
@@ -160,5 +160,97 @@ async fn a_single_node_serves_the_rest_until_the_damaged_instance_is_dropped() {
     start_order(&connect_to(&node, "default").await, damaged[0]).await;
     assert_eq!(unreadable(&node).await, [0; 0]);
     assert_eq!(findings(&node, "replica-damaged").await, [""; 0]);
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_history_does_not_stop_the_other_instances() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    let client = connect_to(&node, "default").await;
+    for order in 0..ORDERS {
+        let id = format!("order-{order}");
+        let request = CreateInstanceRequest {
+            instance_id: id.clone(),
+            name: "Order".to_owned(),
+            ..CreateInstanceRequest::default()
+        };
+        client.start(request).await.expect("started");
+        // So large that the history is stored apart from the record.
+        let event = String::from_iter((0..3).map(|part| input(order + part * ORDERS)));
+        let raised = client.raise_event(&id, "large", Some(event)).await;
+        raised.expect("raised");
+    }
+    let opened = client.work_items(GetWorkItemsRequest::default()).await;
+    let mut stream = opened.expect("opened");
+    for _ in 0..ORDERS {
+        let (instance_id, completion_token) = next_turn(&mut stream).await.expect("a turn");
+        let waits = OrchestratorResponse {
+            instance_id,
+            completion_token,
+            ..OrchestratorResponse::default()
+        };
+        let completed = client.complete_orchestration(waits).await;
+        completed.expect("accepted");
+    }
+    drop((stream, client));
+    node.stop().await;
+    flip_bit(&dir);
+
+    let node = start_in(&dir).await;
+    let client = connect_to(&node, "default").await;
+    let mut woken = 0;
+    for order in 0..ORDERS {
+        // This fails for the damaged instance if the leader has already looked at its history.
+        let id = format!("order-{order}");
+        woken += usize::from(client.raise_event(&id, "go", None).await.is_ok());
+    }
+    assert!(woken >= ORDERS - 1, "{woken}");
+    let opened = client.work_items(GetWorkItemsRequest::default()).await;
+    let mut stream = opened.expect("opened");
+    for _ in 1..ORDERS {
+        complete_turn(&client, next_turn(&mut stream).await.expect("a turn")).await;
+    }
+    until(async || findings(&node, "replica-damaged").await.pop()).await;
+    drop((stream, client));
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn purging_an_unreadable_instance_does_not_stop_its_partition() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    let client = connect_to(&node, "default").await;
+    for order in 0..ORDERS {
+        // A purge does not read payloads, but it reads tags.
+        let request = CreateInstanceRequest {
+            instance_id: format!("order-{order}"),
+            name: "Order".to_owned(),
+            tags: [("large".to_owned(), input(order))].into(),
+            ..CreateInstanceRequest::default()
+        };
+        client.start(request).await.expect("started");
+    }
+    drop(client);
+    node.stop().await;
+    flip_bit(&dir);
+
+    let node = start_in(&dir).await;
+    let client = connect_to(&node, "default").await;
+    let damaged = async || {
+        let mut damaged = Vec::new();
+        for id in (0..ORDERS).map(|order| format!("order-{order}")) {
+            if client.get(&id, Detail::Payloads).await.is_err() {
+                damaged.push(id);
+            }
+        }
+        damaged
+    };
+    let before = damaged().await;
+    assert_eq!(before.len(), 1);
+    let purged = client.purge(&before[0], Reach::Instance).await;
+    purged.expect_err("it is damaged");
+    assert_eq!(damaged().await, before);
+    drop(client);
     node.stop().await;
 }
