@@ -51,6 +51,13 @@ impl DamagedReplicas {
         }
     }
 
+    /// Has a replica stopped and started again, because its damage is gone.
+    fn restart(&self, partition: PartitionId) {
+        tracing::info!(%partition, "restarting a replica that is no longer damaged");
+        self.0.failed.lock().insert(partition);
+        self.0.changed.notify_one();
+    }
+
     pub(crate) fn has_failed(&self, partition: PartitionId) -> bool {
         self.0.failed.lock().contains(&partition)
     }

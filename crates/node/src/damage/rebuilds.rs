@@ -78,6 +78,8 @@ impl Rebuilds {
         for (id, state) in self.states.extract_if(.., |id, _| !damage.contains_key(id)) {
             state.attempt.iter().for_each(AbortHandle::abort);
             self.damaged.0.obstacles.lock().remove(&id);
+            // Only a new leader finds the work that was passed over.
+            self.damaged.restart(id);
         }
         for (id, plan) in catalog.all_plans() {
             if !damage.contains_key(&id) {

@@ -254,3 +254,25 @@ async fn purging_an_unreadable_instance_does_not_stop_its_partition() {
     drop(client);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_runs_when_the_scrub_finds_it_readable_again() {
+    let dir = new_dir();
+    let node = start_in(&dir).await;
+    fill(&node).await;
+    node.stop().await;
+    let damaged = flip_bit(&dir);
+
+    let node = start_in(&dir).await;
+    let client = connect_to(&node, "default").await;
+    let opened = client.work_items(GetWorkItemsRequest::default()).await;
+    let mut stream = opened.expect("opened");
+    for _ in 1..ORDERS {
+        complete_turn(&client, next_turn(&mut stream).await.expect("a turn")).await;
+    }
+    until(async || findings(&node, "replica-damaged").await.pop()).await;
+    assert_eq!(flip_bit(&dir), damaged);
+    complete_turn(&client, next_turn(&mut stream).await.expect("a turn")).await;
+    drop((stream, client));
+    node.stop().await;
+}
