@@ -13,7 +13,7 @@ use prost::encoding::{
     DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
 };
 use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
+use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet, MessageOptions};
 use tonic::Status;
 
 use crate::limits::Limits;
@@ -28,6 +28,9 @@ const VALUES_MAX: usize = 1_280_000;
 
 /// Depth below which nothing is checked, because prost rejects messages that are nested this deeply.
 const DEPTH_MAX: usize = 128;
+
+/// The request with which a client completes a turn that it has computed.
+const COMPUTED_TURN: &str = ".durabletask.protos.backend.v1.CompleteOrchestrationWorkItemRequest";
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::of_contract);
 
@@ -50,6 +53,9 @@ enum List {
     /// A list whose validator rejects more entries than this function returns.
     Limited(fn(&Limits) -> usize),
     Messages,
+    /// Events that stay encoded in [`longhaul_proto::raw::CompletedTurn`], and are then decoded one at a time.
+    Encoded,
+    /// A map whose values are like those of [`List::Values`].
     Map,
     /// Texts, or the small messages of protobuf's own types.
     Values,
@@ -90,6 +96,7 @@ pub(crate) fn trim(path: &str, request: &[u8], limits: &Limits) -> Result<Option
     let mut scan = Scan {
         limits,
         messages: 0,
+        encoded: 0,
         values: 0,
     };
     scan.message(*message, request, &mut Lengths::new(), 0)
@@ -103,6 +110,7 @@ type Lengths = BTreeMap<(usize, u32), usize>;
 struct Scan<'a> {
     limits: &'a Limits,
     messages: usize,
+    encoded: usize,
     values: usize,
 }
 
@@ -173,6 +181,7 @@ impl Scan<'_> {
                     // The first entry of a map allocates room for several.
                     List::Map if *length == 0 => self.messages += 1,
                     List::Messages => self.messages += 1,
+                    List::Encoded => self.encoded += 1,
                     List::Map | List::Values => self.values += 1,
                     List::Numbers => self.values += content.len().max(1),
                 }
@@ -184,7 +193,11 @@ impl Scan<'_> {
         let Some(inner) = field.message else {
             return Ok(Edit::Keep);
         };
+        let before = (self.messages, self.values);
         let trimmed = self.message(inner, content, lengths, depth + 1)?;
+        if matches!(field.list, Some(List::Encoded)) {
+            (self.messages, self.values) = before;
+        }
         Ok(trimmed.map_or(Edit::Keep, Edit::Replace))
     }
 
@@ -193,7 +206,9 @@ impl Scan<'_> {
         let Limits { actions, tags, .. } = *self.limits;
         let messages_max = MESSAGES_MAX.max(actions.saturating_mul(10));
         let values_max = VALUES_MAX.max(actions.saturating_mul(tags).saturating_mul(2));
-        if self.messages <= messages_max && self.values <= values_max {
+        // Each event of a history can be sent a second time, as an activity.
+        let messages = self.messages.max(self.encoded.div_ceil(2));
+        if messages <= messages_max && self.values <= values_max {
             return Ok(());
         }
         Err(Status::resource_exhausted(format!(
@@ -265,12 +280,17 @@ impl List {
         if let Some(max) = own_limit(owner, field.name()) {
             return Self::Limited(max);
         }
-        let options = entry.and_then(|it| it.options.as_ref());
+        if owner == COMPUTED_TURN && matches!(field.name(), "newHistory" | "newTasks") {
+            return Self::Encoded;
+        }
+        let is_large = |it: &FieldDescriptorProto| {
+            it.r#type() == Type::Message && !it.type_name().starts_with(".google.")
+        };
+        let map = entry.filter(|it| it.options.as_ref().is_some_and(MessageOptions::map_entry));
         match field.r#type() {
-            Type::Message if options.is_some_and(|it| it.map_entry()) => Self::Map,
-            Type::Message if field.type_name().starts_with(".google.") => Self::Values,
-            Type::Message => Self::Messages,
-            Type::String | Type::Bytes => Self::Values,
+            Type::Message if map.is_some_and(|it| !it.field.iter().any(is_large)) => Self::Map,
+            Type::Message if is_large(field) => Self::Messages,
+            Type::Message | Type::String | Type::Bytes => Self::Values,
             _ => Self::Numbers,
         }
     }
@@ -291,11 +311,13 @@ fn add_types<'a>(
 
 #[cfg(test)]
 mod tests {
+    use longhaul_proto::backend::v1::{AddEventsRequest, CompleteOrchestrationWorkItemRequest};
+    use longhaul_proto::sidecar::history_event::EventType;
     use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
     use longhaul_proto::sidecar::purge_instances_request::Request;
     use longhaul_proto::sidecar::{
         CompleteOrchestrationAction, HistoryEvent, InstanceBatch, OrchestratorAction,
-        OrchestratorResponse, PurgeInstancesRequest, ScheduleTaskAction,
+        OrchestratorResponse, PurgeInstancesRequest, ScheduleTaskAction, TaskScheduledEvent,
     };
 
     use super::*;
@@ -377,6 +399,45 @@ mod tests {
         assert_eq!(trimmed(&halves(0)).unwrap(), None);
         let rejection = trimmed(&halves(1)).unwrap_err();
         assert_eq!(rejection.code(), tonic::Code::ResourceExhausted);
+    }
+
+    fn is_accepted_by_backend(call: &str, request: &[u8]) -> bool {
+        let path = format!("/{}/{call}", crate::contract::SERVICES[1]);
+        let trimmed = trim(&path, request, &Limits::default());
+        trimmed.is_ok_and(|it| it.is_none())
+    }
+
+    #[test]
+    fn a_computed_turn_can_fill_a_history_with_tagged_activities() {
+        let scheduled = HistoryEvent {
+            event_type: Some(EventType::TaskScheduled(TaskScheduledEvent {
+                tags: [("team".to_owned(), "billing".to_owned())].into(),
+                ..Default::default()
+            })),
+            ..Default::default()
+        };
+        let one = CompleteOrchestrationWorkItemRequest {
+            new_history: vec![scheduled.clone()],
+            new_tasks: vec![scheduled],
+            ..Default::default()
+        };
+        let events = longhaul_types::limits::HISTORY_EVENTS_DEFAULT as usize;
+        for (count, is_accepted) in [(events, true), (events + 1, false)] {
+            let request = one.encode_to_vec().repeat(count);
+            let call = "CompleteOrchestrationWorkItem";
+            assert_eq!(is_accepted_by_backend(call, &request), is_accepted);
+        }
+    }
+
+    #[test]
+    fn the_events_in_a_map_count_as_messages() {
+        let one = AddEventsRequest {
+            events: [("order".to_owned(), HistoryEvent::default())].into(),
+        };
+        for (count, is_accepted) in [(MESSAGES_MAX, true), (MESSAGES_MAX + 1, false)] {
+            let request = one.encode_to_vec().repeat(count);
+            assert_eq!(is_accepted_by_backend("AddEvents", &request), is_accepted);
+        }
     }
 
     #[test]
