@@ -1,6 +1,6 @@
 //! AddEvent and AddEvents: events from clients for instances and entities.
 
-use futures::future::join_all;
+use futures::{StreamExt, stream};
 use longhaul_auth::Right;
 use longhaul_engine::cancel::{is_event, reason_in};
 use longhaul_engine::client_messages::{ClientMessage, Content};
@@ -23,6 +23,9 @@ use crate::heartbeat;
 use crate::status::{self, Repeat};
 use crate::task_hub_service::{TaskHubService, cancel, rewind_instance, start_instance};
 use crate::validation::fields::{ADD_EVENT, ADD_ID};
+
+/// Maximum number of events of one request that are added at a time. Each takes about 11 KB until it is committed.
+const CONCURRENT_EVENTS_MAX: usize = 1_000;
 
 pub(super) async fn one(
     service: &TaskHubService,
@@ -69,7 +72,10 @@ pub(super) async fn many(
             }
         }
     });
-    let unsuccessful_instance_ids = Vec::from_iter(join_all(added).await.into_iter().flatten());
+    let added = stream::iter(added).buffer_unordered(CONCURRENT_EVENTS_MAX);
+    let failed: Vec<Option<String>> = added.collect().await;
+    let mut unsuccessful_instance_ids = Vec::from_iter(failed.into_iter().flatten());
+    unsuccessful_instance_ids.sort_unstable();
     audit.failed(&unsuccessful_instance_ids);
     Ok(AddEventsResponse {
         unsuccessful_instance_ids,
