@@ -9,7 +9,7 @@
 //! | [`Kind::Partition`] | `a` | – | `PartitionRow`: applied position, membership, outbox numbers | replaced by every checkpoint |
 //! | [`Kind::Entity`] | `e` | I | `Entity` | replaced when it changed; removed when it is empty |
 //! | [`Kind::Finished`] | `f` | hub, status, completed, id | empty | with its instance, while that has ended |
-//! | [`Kind::History`] | `h` | I, execution id, number u32 | `HistoryRun`: consecutive history events | once; removed with its execution or its recorded rewind |
+//! | [`Kind::History`] | `h` | I, execution id, number u32 | `HistoryRun`: consecutive history events | once, and by rewinds; removed with its history or its recorded rewind |
 //! | [`Kind::Instance`] | `i` | I | `Instance` | replaced when it changed; removed by a purge |
 //! | [`Kind::Active`] | `l` | I | empty | while the instance or entity is active, so that a new leader reads only active ones |
 //! | [`Kind::Class`] | `n` | – or a class | `WaitingIndex` or `WaitingClass` | with the rows of the [index of waiting work](waiting) |
@@ -47,7 +47,7 @@ pub enum Kind {
     Entity = b'e',
     /// An entry of the index of ended instances by status and completion time.
     Finished = b'f',
-    /// A sealed run of an instance's history: consecutive events that never change.
+    /// A sealed run of an instance's history: consecutive events that only a rewind changes.
     History = b'h',
     /// An instance.
     Instance = b'i',

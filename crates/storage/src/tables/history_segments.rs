@@ -1,4 +1,4 @@
-//! Sealed runs of history, which are written once and rarely read. Only runs that are not rows yet are kept in memory.
+//! Sealed runs of history, which only rewinds change, and which are rarely read. Only runs that are not rows yet are kept in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
