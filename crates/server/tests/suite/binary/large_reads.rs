@@ -8,12 +8,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use futures::future::join_all;
+use longhaul_proto::backend::v1::GetOrchestrationRuntimeStateRequest;
+use longhaul_proto::backend::v1::backend_service_client::BackendServiceClient;
 use longhaul_proto::sidecar::history_event::EventType;
 use longhaul_proto::sidecar::orchestrator_action::OrchestratorActionType;
 use longhaul_proto::sidecar::{
     ActivityResponse, CompleteOrchestrationAction, CreateInstanceRequest, GetWorkItemsRequest,
-    InstanceQuery, OrchestrationStatus, OrchestratorAction, OrchestratorResponse,
-    QueryInstancesRequest, QueryInstancesResponse, ScheduleTaskAction,
+    InstanceQuery, OrchestrationInstance, OrchestrationStatus, OrchestratorAction,
+    OrchestratorResponse, QueryInstancesRequest, QueryInstancesResponse, ScheduleTaskAction,
     StreamInstanceHistoryRequest, WorkerCapability, work_item,
 };
 
@@ -116,21 +118,21 @@ async fn concurrent_lists_of_large_records_stay_within_the_limit() {
     assert_eq!(listed, ids);
 }
 
-/// Runs the instance `long`, whose `steps` activities each return a large result.
-async fn run_long(mut stub: Stub, steps: i32) {
-    start(&mut stub, "long", None).await;
+/// Runs an instance to its end, with `steps` activities that each return a large result. `turns` counts its completed turns.
+async fn work(mut stub: Stub, streams_histories: bool, steps: i32, turns: &mut i32) {
+    let streaming = i32::from(WorkerCapability::HistoryStreaming);
     let request = GetWorkItemsRequest {
-        capabilities: vec![WorkerCapability::HistoryStreaming.into()],
+        capabilities: Vec::from_iter(streams_histories.then_some(streaming)),
         ..GetWorkItemsRequest::default()
     };
     let items = stub.get_work_items(request).await;
-    let (mut items, mut id) = (items.expect("a stream").into_inner(), 0);
-    while id <= steps {
+    let mut items = items.expect("a stream").into_inner();
+    while *turns <= steps {
         let item = items.message().await.expect("open").expect("an item");
         let completion_token = item.completion_token;
         match item.request {
             Some(work_item::Request::OrchestratorRequest(turn)) => {
-                let action = match id < steps {
+                let action = match *turns < steps {
                     true => OrchestratorActionType::ScheduleTask(ScheduleTaskAction {
                         name: "Step".to_owned(),
                         ..ScheduleTaskAction::default()
@@ -146,14 +148,14 @@ async fn run_long(mut stub: Stub, steps: i32) {
                     instance_id: turn.instance_id,
                     completion_token,
                     actions: vec![OrchestratorAction {
-                        id,
+                        id: *turns,
                         orchestrator_action_type: Some(action),
                     }],
                     ..OrchestratorResponse::default()
                 };
                 let completed = stub.complete_orchestrator_task(response).await;
                 completed.expect("accepted");
-                id += 1;
+                *turns += 1;
             }
             Some(work_item::Request::ActivityRequest(activity)) => {
                 let response = ActivityResponse {
@@ -217,7 +219,9 @@ async fn readers_of_a_long_history_never_hold_all_of_it() {
     const STEPS: usize = 64;
     let data = tempfile::tempdir().expect("a directory");
     let dev = limited(data.path());
-    run_long(dev.stub("reports").await, STEPS as i32).await;
+    let mut stub = dev.stub("reports").await;
+    start(&mut stub, "long", None).await;
+    work(stub, true, STEPS as i32, &mut 0).await;
     // Reads must not find memory that the allocator has kept from the writes.
     dev.stop(rustix::process::Signal::TERM);
     let dev = limited(data.path());
@@ -246,4 +250,56 @@ async fn readers_of_a_long_history_never_hold_all_of_it() {
         }
         assert!(peak < below, "{path} took {peak} MiB");
     }
+}
+
+/// Requests the history of `long` in one message, as a Durable Functions host without streaming does.
+async fn runtime_state(dev: &Dev) -> Result<(), tonic::Code> {
+    let url = format!("http://127.0.0.1:{}", dev.port());
+    let endpoint = tonic::transport::Channel::from_shared(url).expect("a valid URL");
+    let client = BackendServiceClient::new(endpoint.connect().await.expect("listening"));
+    let mut client = client.max_decoding_message_size(usize::MAX);
+    let mut request = tonic::Request::new(GetOrchestrationRuntimeStateRequest {
+        instance: Some(OrchestrationInstance {
+            instance_id: "long".to_owned(),
+            execution_id: None,
+        }),
+    });
+    let hub = "reports".parse().expect("a header value");
+    request.metadata_mut().insert("taskhub", hub);
+    let response = client.get_orchestration_runtime_state(request).await;
+    response.map(drop).map_err(|status| status.code())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_history_that_exceeds_the_memory_for_messages_can_only_be_streamed() {
+    const STEPS: i32 = 8;
+    let mut command = longhaul(&["dev", "--port", "0", "--dashboard-port", "0"]);
+    command
+        .env("LONGHAUL_MEMORY__MESSAGES", "2MiB")
+        .stderr(Stdio::piped());
+    let dev = Dev::ready(&mut command);
+    // Like a worker for Node.js, this one accepts messages of any size.
+    let stub = dev.stub("reports").await;
+    let mut stub = stub.max_decoding_message_size(usize::MAX);
+    start(&mut stub, "long", None).await;
+    assert_eq!(runtime_state(&dev).await, Ok(()));
+
+    let mut turns = 0;
+    let parked = async {
+        while !get(&dev, "/why").await.contains("memory.messages") {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        () = work(stub.clone(), false, STEPS, &mut turns) => panic!("the whole history was sent"),
+        () = parked => {}
+    }
+    // A turn with six results fits into `memory.messages` plus `work_items.message_max`.
+    assert_eq!(turns, 7);
+    let rejected = Err(tonic::Code::ResourceExhausted);
+    assert_eq!(runtime_state(&dev).await, rejected);
+
+    work(stub.clone(), true, STEPS, &mut turns).await;
+    let results = streamed_results(stub, false).await;
+    assert_eq!(i32::try_from(results), Ok(STEPS));
 }
