@@ -24,6 +24,9 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// A request counts only while its command renews it, so that an interrupted one has no effect later.
 const REQUEST_AGE_MAX: Duration = Duration::from_secs(2);
 
+/// A status of this age is outdated. A standby cannot write its status on a full disk.
+const STATUS_AGE_MAX: Duration = Duration::from_secs(10);
+
 /// The state of a standby.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
@@ -44,6 +47,20 @@ pub struct Status {
     pub replaced_by: Option<String>,
     /// Why it does not get on.
     pub error: Option<String>,
+}
+
+impl Status {
+    /// Corrects a status that was written `age` ago, if it is outdated.
+    fn aged(mut self, age: Duration) -> Self {
+        if age >= STATUS_AGE_MAX {
+            self.lag_seconds = self.lag_seconds.map(|it| it + age.as_secs_f64());
+            self.error = Some(format!(
+                "the standby has not written its status for {} seconds; check its log, and whether its disk is full",
+                age.as_secs()
+            ));
+        }
+        self
+    }
 }
 
 /// The outcome of a promotion.
@@ -116,7 +133,12 @@ impl Control {
     /// None runs.
     pub fn status(&self) -> anyhow::Result<Status> {
         self.ensure_running()?;
-        read(&self.dir.join(STATUS)).ok_or_else(|| anyhow!("the standby is starting; try again"))
+        let path = self.dir.join(STATUS);
+        let status: Status =
+            read(&path).ok_or_else(|| anyhow!("the standby is starting; try again"))?;
+        let written = path.metadata().and_then(|it| it.modified()).ok();
+        let age = written.and_then(|it| it.elapsed().ok());
+        Ok(status.aged(age.unwrap_or_default()))
     }
 
     /// Asks the running standby to take over, and waits for the outcome. Blocks.
@@ -240,6 +262,18 @@ mod tests {
         renew(SystemTime::now() + Duration::from_secs(3600)).unwrap();
         assert_eq!(take(), Some(7));
         assert_eq!(take(), None);
+    }
+
+    #[test]
+    fn an_outdated_status_is_an_error_and_its_lag_keeps_growing() {
+        let written = Status {
+            lag_seconds: Some(2.0),
+            ..Status::default()
+        };
+        assert_eq!(written.clone().aged(STATUS_AGE_MAX / 2), written);
+        let outdated = written.aged(Duration::from_secs(60));
+        assert_eq!(outdated.lag_seconds, Some(62.0));
+        assert!(outdated.error.is_some_and(|it| it.contains("disk is full")));
     }
 
     #[test]
