@@ -4,6 +4,7 @@
 //! majority, while the damaged member is silent. So each of them has a leader with all acknowledged entries, and a quorum that can
 //! add a replica. Which replicas are damaged is known from the controller's last pass.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,10 @@ use super::DamageHealth;
 
 /// The time that a partition has to serve a read.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The length of a member's turn to leave, and the part at its end in which the others notice that it has left.
+const TURN_SECONDS: u64 = 5;
+const NOTICING_SECONDS: u64 = 2;
 
 /// Checks the quorums of the cluster.
 pub(super) struct Quorums {
@@ -142,6 +147,16 @@ pub(super) fn can_spare(catalog: &Catalog, status: &MetaStatus, node: NodeId) ->
     ours.all(|voters| voters.iter().filter(stays).count() * 2 > voters.len())
 }
 
+/// Returns whether a check that has run `during` these times since 1970 lies within one turn of `node`. Members take turns, because two
+/// that check at the same moment would each count on the other, and leave together.
+pub(super) fn has_turn(catalog: &Catalog, node: NodeId, during: Range<Duration>) -> bool {
+    let members = Vec::from_iter(catalog.members.present().map(|(id, _)| id));
+    let turn = during.start.as_secs() / TURN_SECONDS;
+    let owner = turn.checked_rem(members.len() as u64);
+    owner.is_some_and(|it| members[it as usize] == node)
+        && during.end.as_secs() < (turn + 1) * TURN_SECONDS - NOTICING_SECONDS
+}
+
 /// Returns whether a node has replaced all earlier ones of its name, and votes in all partitions that are meant for it.
 pub(super) fn is_rebuilt(catalog: &Catalog, node: NodeId) -> bool {
     let Some(member) = catalog.members.get(node) else {
@@ -230,6 +245,22 @@ mod tests {
         ));
         assert!(!can_spare(&catalog(1), &status([UP; 3]), NodeId(1)));
         assert!(can_spare(&catalog(1), &status([UP; 3]), NodeId(2)));
+    }
+
+    #[test]
+    fn nodes_leave_in_turns_with_a_pause_between_them() {
+        let catalog = catalog(3);
+        let leaving = |from, to| {
+            let during = Duration::from_secs(from)..Duration::from_secs(to);
+            let may_leave = |id: &u64| has_turn(&catalog, NodeId(*id), during.clone());
+            Vec::from_iter((1..=4).filter(may_leave))
+        };
+        for (second, node) in [(0, 1), (2, 1), (5, 2), (12, 3), (15, 1)] {
+            assert_eq!(leaving(second, second), [node], "{second}");
+        }
+        for (from, to) in [(3, 3), (4, 4), (2, 3), (4, 5), (0, 15)] {
+            assert!(leaving(from, to).is_empty(), "{from} to {to}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use longhaul_types::{NodeId, Timestamp};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::confirmation::{Quorums, can_spare, check_intact, is_rebuilt};
+use super::confirmation::{Quorums, can_spare, check_intact, has_turn, is_rebuilt};
 use super::is_short_of_space;
 use crate::data_dir::{DamagedData, DataDir, FileError};
 use crate::files::Files;
@@ -60,6 +60,11 @@ pub(crate) fn start_jobs(
 }
 
 impl Jobs {
+    /// Returns the time since 1970.
+    fn now(&self) -> Duration {
+        self.machine.clock.now().since(Timestamp::EPOCH)
+    }
+
     /// Ends the node once its log or its metadata is damaged and the cluster can spare it. Until then it is more useful running:
     /// every read is checked, its votes are in memory, and a segment may be freed.
     async fn watch(&self) {
@@ -88,7 +93,9 @@ impl Jobs {
                     "the data directory is damaged; this node rejoins as a new one as soon as the other nodes can do without it"
                 );
             }
+            let asked_at = self.now();
             if let (Ok(catalog), Ok(status)) = (meta.read().await, meta.leader_status().await)
+                && has_turn(&catalog, self.node, asked_at..self.now())
                 && can_spare(&catalog, &status, self.node)
                 && check_intact(catalog.map.all(), &status, Some(self.node)).is_ok()
             {
@@ -100,14 +107,14 @@ impl Jobs {
     /// If this node has rejoined, deletes its damaged data when that is no longer needed, and its record a day later.
     async fn finish_rebuild(&self) {
         let health = &self.quorums.health;
-        let Some(mut record) = self.aside.record().ok().flatten() else {
-            if self.aside.exists() {
-                self.wait_for_rebuild().await;
-            }
-            return;
+        let mut record = match self.aside.record() {
+            Ok(Some(record)) => record,
+            // A directory of the same name would be that of an operator.
+            Ok(None) => return,
+            Err(_) => return self.wait_for_rebuild().await,
         };
         health.show_rebuild(&record.damage, record.rebuilt_at.is_some());
-        let now = || self.machine.clock.now().since(Timestamp::EPOCH).as_secs();
+        let now = || self.now().as_secs();
         if record.rebuilt_at.is_none() {
             self.wait_for_rebuild().await;
             record.rebuilt_at = Some(now());

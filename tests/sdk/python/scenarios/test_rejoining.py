@@ -112,6 +112,21 @@ def test_two_damaged_nodes_keep_their_data_until_one_is_repaired(tmp_path: Path)
         assert hub.state(instance) is not None
 
 
+def test_a_directory_that_an_operator_has_named_damaged_is_kept(tmp_path: Path):
+    with three_nodes(tmp_path) as nodes:
+        keeper, other = nodes[:2]
+        keeper.stop()
+        (keeper.data / "damaged").mkdir()
+        keeper.start()
+        # This takes far longer than a node needs to delete data that it has set aside.
+        old_id = node_id(other)
+        other.stop()
+        flip_in_log(other.data)
+        other.spawn()
+        wait_rebuilt(other, old_id)
+        assert (keeper.data / "damaged").exists()
+
+
 def test_an_unmounted_volume_is_not_replaced_unless_the_operator_removes_it(tmp_path: Path):
     with three_nodes(tmp_path) as nodes:
         node, old_id = nodes[2], node_id(nodes[2])
