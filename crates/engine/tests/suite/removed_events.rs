@@ -193,5 +193,9 @@ fn a_rewind_that_exceeds_the_size_limit_keeps_its_latest_events() {
     let record = rewinds(&cluster).kept[0].clone();
     assert_eq!((record.events, record.dropped_events), (16, 2));
     assert_eq!(removed(&mut cluster, 2)[15], "ExecutionCompleted");
-    assert_eq!(cluster.partitions[0].history.len(), record.runs as usize);
+    // The history keeps the rows of its own runs, without the removed events.
+    let history = cluster.live("a").history.clone();
+    assert!(history.bytes < 1 << 20);
+    let rows = record.runs + history.sealed;
+    assert_eq!(cluster.partitions[0].history.len(), rows as usize);
 }

@@ -142,7 +142,7 @@ fn what_is_malformed_is_rejected_with_a_sentence_that_names_it() {
                 tags: (0..65).map(|i| (i.to_string(), String::new())).collect(),
                 ..request()
             },
-            "tags has 65 entries",
+            "tags has at least 65 entries",
         ),
         (
             CreateInstanceRequest {

@@ -343,7 +343,7 @@ fn what_cannot_be_done_fails_the_orchestration_with_the_reason() {
                 tags: tags(65).collect(),
                 ..Default::default()
             }),
-            "scheduleTask.tags has 65 entries",
+            "scheduleTask.tags has at least 65 entries",
         ),
         (
             OrchestratorActionType::CreateSubOrchestration(CreateSubOrchestrationAction {

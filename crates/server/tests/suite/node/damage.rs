@@ -100,7 +100,7 @@ async fn a_replica_with_a_flipped_bit_is_rebuilt_and_no_read_fails() {
     nodes.remove(0).stop().await;
     let damaged = flip_bit(&machines.dirs[0]);
 
-    nodes.insert(0, machines.start(&[0]).await.remove(0));
+    nodes.insert(0, machines.start_again(0).await);
     lead_all(&nodes).await;
     assert_eq!(unreadable(&nodes[1]).await, [0; 0]);
     until(async || (!damaged.exists()).then_some(())).await;

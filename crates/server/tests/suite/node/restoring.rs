@@ -60,6 +60,13 @@ impl Machines {
         .await
     }
 
+    /// Starts a node that has stopped. Its peer port closes with its last task, which can take a moment longer.
+    pub(crate) async fn start_again(&self, node: usize) -> Server {
+        let address = self.peers[node].address.to_string();
+        until(async || std::net::TcpListener::bind(&address).ok().map(drop)).await;
+        self.try_start(node).await.expect("starts")
+    }
+
     pub(crate) async fn start(&self, nodes: &[usize]) -> Vec<Server> {
         let started = join_all(nodes.iter().map(|node| self.try_start(*node))).await;
         started
