@@ -114,7 +114,7 @@ struct Scan<'a> {
     values: usize,
 }
 
-/// What becomes of one occurrence of a field.
+/// The change to one occurrence of a field.
 enum Edit {
     Keep,
     Remove,

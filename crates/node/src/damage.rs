@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 pub(crate) use self::rebuilds::Rebuilds;
 use crate::findings::{FindingKind, finding};
 
-/// What has become of the damaged replicas. Clones share it.
+/// The state of the damaged replicas. Clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct DamagedReplicas(Arc<Shared>);
 

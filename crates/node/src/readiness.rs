@@ -73,7 +73,7 @@ impl fmt::Display for NotReady {
 #[derive(Debug, Clone)]
 pub struct Readiness {
     not_ready: Arc<Mutex<Option<NotReady>>>,
-    /// What is damaged, and what the node waits for, during [`NotReady::Damaged`].
+    /// The damage, and the reason for waiting, during [`NotReady::Damaged`].
     damage: Arc<Mutex<String>>,
     grpc: HealthReporter,
 }

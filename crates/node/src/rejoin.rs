@@ -146,7 +146,7 @@ fn is_short_of_space(disk: Option<DiskSpace>) -> bool {
     disk.is_some_and(|it| it.free_bytes < FREE_BYTES_MIN.max(it.bytes / 100 * FREE_PERCENT_MIN))
 }
 
-/// What a damaged node still knows about its cluster.
+/// The cluster of a damaged node, as far as the node still knows it.
 struct Cluster {
     id: [u8; 16],
     /// The addresses of the other nodes; never empty.

@@ -8,7 +8,7 @@ use longhaul_engine::tables::TableFault;
 /// The words in every fault that is caused by damage.
 pub(crate) const DAMAGED: &str = "stored data is damaged";
 
-/// What is known about the damage to one replica's files.
+/// The known damage to one replica's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Damage {
     /// The first error.

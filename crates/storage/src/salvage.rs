@@ -26,7 +26,7 @@ const KEY_BYTES_MAX: usize = 4 << 10;
 
 type Keys = Range<Vec<u8>>;
 
-/// What a damaged replica has lost.
+/// The losses of a damaged replica.
 #[derive(Debug, Default)]
 pub struct Lost {
     /// The instances and entities with a row that is damaged, or that would be in a damaged block.

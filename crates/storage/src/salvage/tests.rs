@@ -1,3 +1,5 @@
+//! Tests of copying the readable rows of a damaged replica.
+
 use std::path::Path;
 
 use longhaul_types::{HubId, InstanceId, PartitionId};

@@ -98,7 +98,7 @@ def test_two_damaged_nodes_keep_their_data_until_one_is_repaired(tmp_path: Path)
         for node in nodes[:2]:
             node.spawn()
         for node in nodes[:2]:
-            node.wait_until(lambda: "has no quorum" in why_not_ready(node), within=90, every=0.2)
+            node.wait_until(lambda node=node: "has no quorum" in why_not_ready(node), within=90, every=0.2)
             assert segment.name in why_not_ready(node)
             assert node.metric("node_damaged") == 1
         eventually(lambda: len(damage_findings(nodes[2])) == 2, within=60, every=0.5, what="findings about both nodes")

@@ -287,6 +287,7 @@ async fn a_history_that_exceeds_the_memory_for_messages_can_only_be_streamed() {
     let mut turns = 0;
     let parked = async {
         while !get(&dev, "/why").await.contains("memory.messages") {
+            // tidy: polls another process
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };

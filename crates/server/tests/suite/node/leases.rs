@@ -116,6 +116,7 @@ impl Worker {
     /// Returns once its calls need another connection.
     async fn until_sent_away(&mut self) {
         while self.stub.hello(()).await.is_ok() {
+            // tidy: a channel shows GOAWAY only by failing a call
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

@@ -1,3 +1,5 @@
+//! Tests of how the store notices and marks damaged files.
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
