@@ -43,7 +43,7 @@ pub(super) enum Kind {
     Manifest,
 }
 
-/// What happens to a file.
+/// The kind of damage to a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Harm {
     FlippedBit,

@@ -32,7 +32,7 @@ pub(super) fn images(id: RunId, node: NodeIndex, directory: &Path) -> [PathBuf; 
     [Path::new(MEMORY), directory].map(|parent| parent.join(&name))
 }
 
-/// What a full disk has run out of.
+/// The resource that a full disk has run out of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource {
     /// No file can grow.

@@ -45,7 +45,7 @@ struct Memory {
     transfers: FailedTransfers,
 }
 
-/// What a node reports for a pass.
+/// A node's report for a pass.
 struct Led {
     groups: Vec<(PartitionId, Group)>,
     report: Report,
