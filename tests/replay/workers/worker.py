@@ -75,7 +75,7 @@ def orchestrator(own_name, steps):
                         yield ctx.wait_for_external_event(name)
                 case "keyed":
                     # Like shared defaults that are updated by mistake, this keeps the data of earlier turns.
-                    defaults.update({"size": name, given[::-1]: name})
+                    defaults.update({"size": name, "unit": "kg", given[::-1]: name})
                     yield ctx.call_activity("Ship", input=dict(defaults))
                 case "tenant":
                     if given not in {"Acme", "Globex"}:
