@@ -108,7 +108,7 @@ def test_an_upgrade_requires_a_machine_for_each_node_only_if_each_has_one(pool: 
     pool.add_machines(*["a"] * machines)
     pool.install(chart_that_shares_machines(tmp_path), spread="hard")
     before = pool.placed(3)
-    notes = run("helm", "upgrade", pool.name, str(CHART), "--reuse-values", "--no-hooks")
+    notes = run("helm", "upgrade", pool.name, str(CHART), "--reset-then-reuse-values", "--no-hooks")
     assert ("Some nodes share a machine" in notes) == (machines == 2)
     # The update itself would wait for ever for a pod to be ready.
     kubectl("delete", "pods", f"--selector=app.kubernetes.io/instance={pool.name}", "--force")
