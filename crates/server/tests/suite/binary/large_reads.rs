@@ -275,6 +275,7 @@ async fn a_history_that_exceeds_the_memory_for_messages_can_only_be_streamed() {
     const STEPS: i32 = 8;
     let mut command = longhaul(&["dev", "--port", "0", "--dashboard-port", "0"]);
     command
+        .arg("--ephemeral")
         .env("LONGHAUL_MEMORY__MESSAGES", "2MiB")
         .stderr(Stdio::piped());
     let dev = Dev::ready(&mut command);
