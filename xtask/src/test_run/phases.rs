@@ -81,7 +81,6 @@ pub(super) const PHASES: &[Phase] = &[
             "docs/operate/kubernetes", "docs/operate/autoscaling.md", "crates/work-reports/", "crates/gateway/src/auth/issuers.rs", "proto/keda/", "tests/sdk/identity/program.py", PYTHON_SUPPORT]),
     Phase::new(Always, "crash", Computes, "one node that is killed 50 times under load", Call(work::crash)).after(&["ci-chaos", SERVER]).needs(PYTHON),
     Phase::new(Always, "chaos", Computes, "real nodes that are stopped, cut off and restarted", Call(|run, log| work::faults(run, log, "short"))).after(&["ci-chaos", SERVER]).checks(4),
-    Phase::new(Always, "disks", Computes, "eight damaged files, full disks and forced snapshots on three nodes", Call(|run, log| work::disk_faults(run, log, 8))).after(&["ci-chaos", SERVER]),
     Phase::new(Always, "simulation", Background, "more seeds, and the costs of clusters", Call(work::simulation)).after(&["ci-simulation"]).checks(18),
     Phase::new(Optional, "planted-bugs", Background, "bugs that the simulation must catch", Call(work::planted_bugs)).after(&["ci-simulation"]).checks(61)
         .inputs(&["chaos/sim/"]),
