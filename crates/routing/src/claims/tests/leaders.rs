@@ -303,16 +303,12 @@ async fn a_short_activity_does_not_wait_that_long_for_a_worker_that_is_shutting_
 }
 
 fn record_short_runs(router: &crate::Router) {
-    let (name, count, longest) = ((HUB, WorkKind::Activity, "X".into()), 100, Duration::ZERO);
-    let run_times = router.worker_streams().run_times();
-    run_times.add(
-        name,
-        Runs {
-            count,
-            long_count: count,
-            longest,
-        },
-    );
+    let name = (HUB, WorkKind::Activity, "X".into());
+    let runs = Runs {
+        count: 500,
+        ..Runs::default()
+    };
+    router.worker_streams().run_times().add(name, runs);
 }
 
 /// Closes a stream, and drops it when it awaits no more completions, as the frontend does.
